@@ -257,7 +257,7 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
             return run(draft, args);
         }
         let (reply, changed) = draft.listing_changes(|draft| run(draft, args))?;
-        Done { name: row.name, database, words, reply: &reply, changed }.notify(draft).map(|()| reply)
+        Done { row, database, words, reply: &reply, changed }.notify(draft).map(|()| reply)
     })?;
     if let Some((taken, step)) = draft.taken.zip(row.access.job_step) {
         taken.record(step, &reply);

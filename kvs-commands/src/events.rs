@@ -1,4 +1,4 @@
-//! Derives the keyspace notifications of a command from its name and from the keys that it has changed. The commands
+//! Derives the keyspace notifications of a command from its row and from the keys that it has changed. The commands
 //! of streams send their own.
 
 use kvs_engine::ChangedKey;
@@ -6,12 +6,12 @@ use kvs_engine::database::stored_key;
 
 use crate::channels::notifications::FLUSHED;
 use crate::draft::Draft;
+use crate::row::Row;
 use crate::value::{Result, Value};
 
 /// A command that has succeeded.
 pub(crate) struct Done<'a> {
-    /// The name of its row.
-    pub(crate) name: &'static str,
+    pub(crate) row: &'a Row,
     pub(crate) database: u8,
     pub(crate) words: &'a [&'a [u8]],
     pub(crate) reply: &'a Value,
@@ -25,9 +25,9 @@ impl Done<'_> {
         let first = stored_key(self.database, self.words[1]);
         // These commands have an event even if the elements stay the same.
         let is_unconditional = matches!(event, "hset" | "hincrby" | "hincrbyfloat" | "lset" | "ltrim" | "lmove")
-            && self.name != "hsetnx"
+            && self.row.name != "hsetnx"
             && !matches!(self.reply, Value::Nil | Value::Blocked(_))
-            || self.name.contains("expire") && matches!(self.reply, Value::Integer(1));
+            || event == "expire" && matches!(self.reply, Value::Integer(1));
         if self.changed.is_empty() && is_unconditional && draft.kind_of(self.database, self.words[1])?.is_some() {
             self.changed.push(ChangedKey { key: first.to_vec(), existed: true, exists: true });
         }
@@ -61,50 +61,27 @@ impl Done<'_> {
 
     /// The class and the event of the changed keys. For a command with two keys, the event names the command.
     fn event(&self) -> Option<(u8, &'static str)> {
-        let name = self.name;
-        Some(match name {
-            "del" | "unlink" | "getdel" => (b'g', "del"),
-            "flushkeys" => (b'g', FLUSHED),
-            "getex" if self.has_option(2, &["persist"]) => (b'g', "persist"),
-            "expire" | "pexpire" | "expireat" | "pexpireat" | "getex" => (b'g', "expire"),
-            "persist" | "move" => (b'g', name),
-            "rename" | "renamenx" => (b'g', "rename"),
-            "restore" => (b'g', name),
-            "geoadd" => (b'z', "zadd"),
-            "geosearchstore" => (b'z', name),
-            "georadius" | "georadiusbymember" => (b'z', "georadiusstore"),
-            "copy" => (b'g', "copy_to"),
-            "set" | "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "bitop" => (b'$', "set"),
-            "incr" | "decr" | "incrby" | "decrby" => (b'$', "incrby"),
-            "incrbyfloat" | "append" | "setrange" => (b'$', name),
-            "setbit" | "bitfield" => (b'$', "setbit"),
-            "pfadd" | "pfmerge" => (b'$', "pfadd"),
-            "hset" | "hmset" | "hsetnx" => (b'h', "hset"),
-            "hincrby" | "hincrbyfloat" | "hdel" => (b'h', name),
-            "lpush" | "lpushx" | "rpush" | "rpushx" => (b'l', name.trim_end_matches('x')),
-            "lpop" | "rpop" | "blpop" | "brpop" => (b'l', name.trim_start_matches('b')),
-            "lmpop" | "blmpop" => (b'l', if self.last_of(["left", "right"]) { "rpop" } else { "lpop" }),
-            "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => (b'l', "lmove"),
-            "linsert" | "lset" | "lrem" | "ltrim" => (b'l', name),
-            "sort" => (b'l', "sortstore"),
-            "sadd" | "srem" | "spop" | "smove" | "sinterstore" | "sunionstore" | "sdiffstore" => (b's', name),
-            "zadd" if !matches!(self.reply, Value::Integer(_)) => (b'z', "zincr"),
-            "zincrby" => (b'z', "zincr"),
-            "zmpop" | "bzmpop" => (b'z', if self.last_of(["min", "max"]) { "zpopmax" } else { "zpopmin" }),
-            _ if name.starts_with('z') || name.starts_with("bz") => (b'z', name.trim_start_matches('b')),
-            _ => return None,
-        })
+        let (class, event) = self.row.event?;
+        let event = match event {
+            "expire" if self.has_option(2, &["persist"]) => "persist",
+            "zadd" if !matches!(self.reply, Value::Integer(_)) => "zincr",
+            "lmpop" => ["lpop", "rpop"][usize::from(self.last_of(["left", "right"]))],
+            "zmpop" => ["zpopmin", "zpopmax"][usize::from(self.last_of(["min", "max"]))],
+            other => other,
+        };
+        Some((class, event))
     }
 
     /// The push and the pop of a command that moves an element between lists.
     fn moves(&self) -> [&'static str; 2] {
         let is_left = |position: usize| self.words[position].eq_ignore_ascii_case(b"left");
-        let (from_left, to_left) = if self.name.ends_with("lmove") { (is_left(3), is_left(4)) } else { (false, true) };
+        let (from_left, to_left) =
+            if self.row.name.ends_with("lmove") { (is_left(3), is_left(4)) } else { (false, true) };
         [if to_left { "lpush" } else { "rpush" }, if from_left { "lpop" } else { "rpop" }]
     }
 
     fn sets_expiry(&self) -> bool {
-        self.name.ends_with("setex") || self.name == "set" && self.has_option(3, &["ex", "px", "exat", "pxat"])
+        self.row.name.ends_with("setex") || self.row.name == "set" && self.has_option(3, &["ex", "px", "exat", "pxat"])
     }
 
     fn has_option(&self, first: usize, names: &[&str]) -> bool {

@@ -36,6 +36,8 @@ pub struct Row {
     pub(crate) is_per_key: bool,
     /// Whether the function can return `Value::Blocked`.
     pub(crate) is_blocking: bool,
+    /// The class and the name of the keyspace notification for the changed keys.
+    pub(crate) event: Option<(u8, &'static str)>,
     pub(crate) pace: Pace,
     pub(crate) control: Option<Control>,
 }
@@ -194,6 +196,7 @@ impl Row {
             returns_values: false,
             is_per_key: false,
             is_blocking: false,
+            event: None,
             pace: Pace::Fast,
             control: None,
         }
@@ -214,6 +217,11 @@ impl Row {
 
     pub(crate) const fn blocks(self) -> Self {
         Self { is_blocking: true, ..self }
+    }
+
+    /// Declares the keyspace notification. `class` is its letter in `notify-keyspace-events`.
+    pub(crate) const fn event(self, class: u8, name: &'static str) -> Self {
+        Self { event: Some((class, name)), ..self }
     }
 
     pub(crate) const fn pace(self, pace: Pace) -> Self {

@@ -170,3 +170,12 @@ fn doubles_are_written_like_in_c() {
     let numbers = [1.5, 3.0, -0.0001, 1e17, 1.25e-7, f64::NEG_INFINITY, f64::NAN];
     assert_eq!(numbers.map(format_double), ["1.5", "3", "-0.0001", "1e+17", "1.25e-07", "-inf", "nan"]);
 }
+
+#[test]
+fn each_row_that_changes_keys_declares_its_event() {
+    let changes_keys =
+        |row: &&crate::Row| row.access.flags.contains(&"write") && matches!(row.run, crate::row::Run::Draft(_));
+    let silent = rows().filter(changes_keys).filter(|row| row.event.is_none()).map(|row| row.name);
+    // The commands of streams send their own events.
+    assert_eq!(silent.filter(|name| !name.starts_with('x')).collect::<Vec<_>>(), [""; 0]);
+}

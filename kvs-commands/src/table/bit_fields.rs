@@ -9,7 +9,7 @@ use crate::value::{Failure, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("bitfield key [GET type offset | SET type offset value | INCRBY type offset number | OVERFLOW mode]...", -2,
-        WRITE, ONE_KEY, bitfield, "Reads and changes numbers of any width in a value."),
+        WRITE, ONE_KEY, bitfield, "Reads and changes numbers of any width in a value.").event(b'$', "setbit"),
     row("bitfield_ro key [GET type offset]...", -2, READ, ONE_KEY, bitfield, "Reads numbers of any width in a value."),
 ];
 

@@ -13,12 +13,13 @@ use crate::value::{Failure, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("getbit key offset", 3, READ, ONE_KEY, getbit, "Returns one bit of a value."),
-    row("setbit key offset bit", 4, WRITE, ONE_KEY, setbit, "Sets one bit of a value; returns the old bit."),
+    row("setbit key offset bit", 4, WRITE, ONE_KEY, setbit, "Sets one bit of a value; returns the old bit.")
+        .event(b'$', "setbit"),
     row("bitcount key [first last [BYTE | BIT]]", -2, READ, ONE_KEY, bitcount, "Counts the bits that are set."),
     row("bitpos key bit [first [last [BYTE | BIT]]]", -3, READ, ONE_KEY, bitpos,
         "Finds the first bit that is set, or clear."),
     row("bitop (AND | OR | XOR | NOT) destination key...", -4, WRITE, Keys::at(2, -1, 1), bitop,
-        "Combines the bits of values, and stores the result."),
+        "Combines the bits of values, and stores the result.").event(b'$', "set"),
 ];
 
 /// `GETBIT key offset`.

@@ -12,10 +12,10 @@ use crate::value::{Failure, OK, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("pfadd key [element]...", -2, WRITE, ONE_KEY, pfadd,
-        "Adds elements to a counter; returns whether it has changed."),
+        "Adds elements to a counter; returns whether it has changed.").event(b'$', "pfadd"),
     row("pfcount key...", -2, READ, ALL_KEYS, pfcount, "Estimates the number of distinct elements in counters."),
     row("pfmerge destination [source]...", -2, WRITE, ALL_KEYS, pfmerge,
-        "Adds the elements of counters to the first one."),
+        "Adds the elements of counters to the first one.").event(b'$', "pfadd"),
 ];
 
 /// `PFADD key [element ...]`.

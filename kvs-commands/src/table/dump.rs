@@ -19,7 +19,7 @@ const PAGE_ELEMENTS: u64 = 1000;
 pub(super) const ROWS: &[Row] = &[
     row("dump key", 2, READ, ONE_KEY, dump, "Returns a value of any type as a payload for RESTORE."),
     row("restore key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", -4, WRITE, ONE_KEY, restore,
-        "Creates a key from a payload of DUMP."),
+        "Creates a key from a payload of DUMP.").event(b'g', "restore"),
 ];
 
 /// `DUMP key`.

@@ -12,17 +12,19 @@ use crate::value::{Failure, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("expire key seconds [NX | XX | GT | LT]", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, SECONDS),
-        "Sets the time to live of a key in seconds.").label(Expire),
+        "Sets the time to live of a key in seconds.").event(b'g', "expire").label(Expire),
     row("pexpire key milliseconds [NX | XX | GT | LT]", -3,
         REMOVE, ONE_KEY, |draft, args| expire(draft, args, MILLISECONDS),
-        "Sets the time to live of a key in milliseconds.").label(Expire),
+        "Sets the time to live of a key in milliseconds.").event(b'g', "expire").label(Expire),
     row("expireat key unix-seconds [NX | XX | GT | LT]", -3,
         REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_SECONDS), "Sets when a key expires, in seconds.")
+        .event(b'g', "expire")
         .label(Expire),
     row("pexpireat key unix-milliseconds [NX | XX | GT | LT]", -3,
         REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_MILLISECONDS),
-        "Sets when a key expires, in milliseconds.").label(Expire),
-    row("persist key", 2, REMOVE, ONE_KEY, persist, "Removes the expiry of a key.").label(Expire),
+        "Sets when a key expires, in milliseconds.").event(b'g', "expire").label(Expire),
+    row("persist key", 2, REMOVE, ONE_KEY, persist, "Removes the expiry of a key.")
+        .event(b'g', "persist").label(Expire),
     row("ttl key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, SECONDS),
         "Returns the time to live of a key in seconds.").label(Ttl),
     row("pttl key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, MILLISECONDS),

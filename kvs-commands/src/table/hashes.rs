@@ -9,12 +9,17 @@ use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("hset key (field value)...", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new."),
-    row("hmset key (field value)...", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields."),
-    row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
-    row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
-    row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
-    row("hdel key field...", -3, FINISH, ONE_KEY, hdel, "Removes fields; returns how many existed."),
+    row("hset key (field value)...", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new.")
+        .event(b'h', "hset"),
+    row("hmset key (field value)...", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields.")
+        .event(b'h', "hset"),
+    row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist.").event(b'h', "hset"),
+    row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field.")
+        .event(b'h', "hincrby"),
+    row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field.")
+        .event(b'h', "hincrbyfloat"),
+    row("hdel key field...", -3, FINISH, ONE_KEY, hdel, "Removes fields; returns how many existed.")
+        .event(b'h', "hdel"),
     row("hget key field", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
     row("hmget key field...", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
     row("hexists key field", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),

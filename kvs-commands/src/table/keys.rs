@@ -3,6 +3,7 @@
 use kvs_engine::Kind;
 
 use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY, TWO_KEYS};
+use crate::channels::notifications::FLUSHED;
 use crate::draft::Draft;
 use crate::label::Label;
 use crate::row::{DELETE, READ, REMOVE, Row, WRITE, parent_row, row};
@@ -13,24 +14,28 @@ const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
 const SAMPLED_LEAVES: usize = 64;
 
 /// Removes some keys for a flush, without the notification `del`. Clients can't send it.
-pub(crate) const FLUSH_KEYS: &Row = &row("flushkeys", -2, REMOVE, ALL_KEYS, del, "Removes keys for a flush.");
+pub(crate) const FLUSH_KEYS: &Row =
+    &row("flushkeys", -2, REMOVE, ALL_KEYS, del, "Removes keys for a flush.").event(b'g', FLUSHED);
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("del key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+    row("del key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.").event(b'g', "del")
         .label(Label::Remove).per_key(),
-    row("unlink key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+    row("unlink key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.").event(b'g', "del")
         .label(Label::Remove).per_key(),
     row("exists key...", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.")
         .label(Label::Exists).per_key(),
     row("touch key...", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.")
         .label(Label::Exists).per_key(),
     row("type key", 2, READ, ONE_KEY, type_of, "Returns the type of a value.").label(Label::Exists),
-    row("rename key newkey", 3, REMOVE, TWO_KEYS, rename, "Renames a key, and replaces a key with the new name."),
-    row("renamenx key newkey", 3, REMOVE, TWO_KEYS, renamenx, "Renames a key if no key has the new name."),
+    row("rename key newkey", 3, REMOVE, TWO_KEYS, rename, "Renames a key, and replaces a key with the new name.")
+        .event(b'g', "rename"),
+    row("renamenx key newkey", 3, REMOVE, TWO_KEYS, renamenx, "Renames a key if no key has the new name.")
+        .event(b'g', "rename"),
     row("copy source destination [DB database] [REPLACE]", -3, WRITE, TWO_KEYS.and_computed(), copy,
-        "Copies a key, also into another database."),
-    row("move key database", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database."),
+        "Copies a key, also into another database.").event(b'g', "copy_to"),
+    row("move key database", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database.")
+        .event(b'g', "move"),
     parent_row("object", &[
         row("object|encoding key", 3, READ, SUBCOMMAND_KEY, encoding, "Returns the encoding.").label(Label::Exists),
         row("object|seed key", 3, WRITE, SUBCOMMAND_KEY, seed, "Returns the key of the hash that orders the elements."),

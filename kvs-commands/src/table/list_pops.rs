@@ -14,23 +14,27 @@ const ENDS: [&str; 2] = ["left", "right"];
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("lpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, LEFT),
-        "Takes elements from the left."),
+        "Takes elements from the left.").event(b'l', "lpop"),
     row("rpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, RIGHT),
-        "Takes elements from the right."),
+        "Takes elements from the right.").event(b'l', "rpop"),
     row("blpop key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.")
+        .event(b'l', "lpop")
         .blocks(),
     row("brpop key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| blpop(draft, args, RIGHT), "RPOP that waits.")
+        .event(b'l', "rpop")
         .blocks(),
     row("lmove source destination (LEFT | RIGHT) (LEFT | RIGHT)", 5, FETCH, TWO_KEYS, lmove,
-        "Moves an element to another list."),
+        "Moves an element to another list.").event(b'l', "lmove"),
     row("blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout", 6, FETCH, TWO_KEYS, lmove,
-        "LMOVE that waits.").blocks(),
-    row("rpoplpush source destination", 3, FETCH, TWO_KEYS, lmove, "LMOVE from the right to the left."),
-    row("brpoplpush source destination timeout", 4, FETCH, TWO_KEYS, lmove, "RPOPLPUSH that waits.").blocks(),
+        "LMOVE that waits.").event(b'l', "lmove").blocks(),
+    row("rpoplpush source destination", 3, FETCH, TWO_KEYS, lmove, "LMOVE from the right to the left.")
+        .event(b'l', "lmove"),
+    row("brpoplpush source destination timeout", 4, FETCH, TWO_KEYS, lmove, "RPOPLPUSH that waits.")
+        .event(b'l', "lmove").blocks(),
     row("lmpop numkeys key... (LEFT | RIGHT) [COUNT count]", -4, POP, NO_KEY.and_computed(), lmpop,
-        "Takes elements from the first list that has some."),
+        "Takes elements from the first list that has some.").event(b'l', "lmpop"),
     row("blmpop timeout numkeys key... (LEFT | RIGHT) [COUNT count]", -5, POP, NO_KEY.and_computed(), lmpop,
-        "LMPOP that waits.").blocks(),
+        "LMPOP that waits.").event(b'l', "lmpop").blocks(),
 ];
 
 /// `LPOP key [count]` and `RPOP`.

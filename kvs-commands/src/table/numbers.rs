@@ -10,11 +10,16 @@ use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("incr key", 2, WRITE, ONE_KEY, |draft, args| step(draft, args, 1), "Adds one to a number.").label(Label::Add),
-    row("decr key", 2, WRITE, ONE_KEY, |draft, args| step(draft, args, -1), "Subtracts one.").label(Label::Add),
-    row("incrby key number", 3, WRITE, ONE_KEY, incrby, "Adds to a whole number.").label(Label::Add),
-    row("decrby key number", 3, WRITE, ONE_KEY, decrby, "Subtracts from a whole number.").label(Label::Add),
-    row("incrbyfloat key number", 3, WRITE, ONE_KEY, incrbyfloat, "Adds to a decimal number.").label(Label::Add),
+    row("incr key", 2, WRITE, ONE_KEY, |draft, args| step(draft, args, 1), "Adds one to a number.")
+        .event(b'$', "incrby").label(Label::Add),
+    row("decr key", 2, WRITE, ONE_KEY, |draft, args| step(draft, args, -1), "Subtracts one.")
+        .event(b'$', "incrby").label(Label::Add),
+    row("incrby key number", 3, WRITE, ONE_KEY, incrby, "Adds to a whole number.")
+        .event(b'$', "incrby").label(Label::Add),
+    row("decrby key number", 3, WRITE, ONE_KEY, decrby, "Subtracts from a whole number.")
+        .event(b'$', "incrby").label(Label::Add),
+    row("incrbyfloat key number", 3, WRITE, ONE_KEY, incrbyfloat, "Adds to a decimal number.")
+        .event(b'$', "incrbyfloat").label(Label::Add),
 ];
 
 /// `INCR key` and `DECR key`.

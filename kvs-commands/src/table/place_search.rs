@@ -21,13 +21,13 @@ pub(super) const ROWS: &[Row] = &[
         "Returns the places in a circle or a box."),
     row("geosearchstore destination source (FROMMEMBER member | FROMLONLAT longitude latitude) \
          (BYRADIUS radius unit | BYBOX width height unit) [ASC | DESC] [COUNT count [ANY]] [STOREDIST]", -8, WRITE, TWO_KEYS,
-        search, "Stores the places in a circle or a box."),
+        search, "Stores the places in a circle or a box.").event(b'z', "geosearchstore"),
     row("georadius key longitude latitude radius unit [option]... [STORE key | STOREDIST key]", -6, WRITE,
-        ONE_KEY.and_computed(), search, "Returns or stores the places in a circle."),
+        ONE_KEY.and_computed(), search, "Returns or stores the places in a circle.").event(b'z', "georadiusstore"),
     row("georadius_ro key longitude latitude radius unit [option]...", -6, READ, ONE_KEY, search,
         "Returns the places in a circle."),
     row("georadiusbymember key member radius unit [option]... [STORE key | STOREDIST key]", -5, WRITE,
-        ONE_KEY.and_computed(), search, "Returns or stores the places around a member."),
+        ONE_KEY.and_computed(), search, "Returns or stores the places around a member.").event(b'z', "georadiusstore"),
     row("georadiusbymember_ro key member radius unit [option]...", -5, READ, ONE_KEY, search,
         "Returns the places around a member."),
 ];

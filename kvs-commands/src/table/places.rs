@@ -11,7 +11,7 @@ use crate::value::{Failure, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("geoadd key [NX | XX] [CH] (longitude latitude member)...", -5, WRITE, ONE_KEY, geoadd,
-        "Adds places, or moves them."),
+        "Adds places, or moves them.").event(b'z', "zadd"),
     row("geopos key [member]...", -2, READ, ONE_KEY, geopos, "Returns the longitude and the latitude of places."),
     row("geohash key [member]...", -2, READ, ONE_KEY, geohash, "Returns the geohashes of places."),
     row("geodist key member other [M | KM | FT | MI]", -4, READ, ONE_KEY, geodist,

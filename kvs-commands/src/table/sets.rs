@@ -11,10 +11,12 @@ use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("sadd key member...", -3, WRITE, ONE_KEY, sadd, "Adds members; returns how many are new."),
-    row("srem key member...", -3, FINISH, ONE_KEY, srem, "Removes members; returns how many existed."),
-    row("smove source destination member", 4, FINISH, TWO_KEYS, smove, "Moves a member to another set."),
-    row("spop key [count]", -2, POP, ONE_KEY, spop, "Removes random members, and returns them."),
+    row("sadd key member...", -3, WRITE, ONE_KEY, sadd, "Adds members; returns how many are new.").event(b's', "sadd"),
+    row("srem key member...", -3, FINISH, ONE_KEY, srem, "Removes members; returns how many existed.")
+        .event(b's', "srem"),
+    row("smove source destination member", 4, FINISH, TWO_KEYS, smove, "Moves a member to another set.")
+        .event(b's', "smove"),
+    row("spop key [count]", -2, POP, ONE_KEY, spop, "Removes random members, and returns them.").event(b's', "spop"),
     row("scard key", 2, READ, ONE_KEY, scard, "Returns the number of members."),
     row("sismember key member", 3, READ, ONE_KEY, sismember, "Returns whether a set has a member."),
     row("smismember key member...", -3, READ, ONE_KEY, smismember, "Returns which members a set has."),
@@ -26,11 +28,11 @@ pub(super) const ROWS: &[Row] = &[
     row("sdiff key...", -2, READ, ALL_KEYS, |draft, args| reply(draft, args, difference),
         "Subtracts sets from the first."),
     row("sinterstore destination key...", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, intersection),
-        "Stores an intersection."),
+        "Stores an intersection.").event(b's', "sinterstore"),
     row("sunionstore destination key...", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, union),
-        "Stores a union."),
+        "Stores a union.").event(b's', "sunionstore"),
     row("sdiffstore destination key...", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, difference),
-        "Stores a difference."),
+        "Stores a difference.").event(b's', "sdiffstore"),
     row("sintercard numkeys key... [LIMIT limit]", -3, READ, NO_KEY.and_computed(), sintercard,
         "Counts the members of an intersection."),
 ];

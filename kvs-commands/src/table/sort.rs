@@ -13,7 +13,8 @@ use crate::value::{Failure, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("sort key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA] [STORE destination]",
-        -2, WRITE, ONE_KEY.and_computed(), sort, "Sorts a collection; returns or stores the result."),
+        -2, WRITE, ONE_KEY.and_computed(), sort, "Sorts a collection; returns or stores the result.")
+        .event(b'l', "sortstore"),
     row("sort_ro key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA]",
         -2, READ, ONE_KEY.and_computed(), sort, "Sorts a collection, and returns the result."),
 ];

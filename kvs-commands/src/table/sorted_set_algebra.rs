@@ -26,11 +26,12 @@ pub(super) const ROWS: &[Row] = &[
     row("zdiff numkeys key... [WITHSCORES]", -3, READ, SOURCES, |draft, args| reply(draft, args, Difference),
         "Subtracts sets from the first."),
     row("zunionstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]",
-        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Union), "Stores a union."),
+        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Union), "Stores a union.").event(b'z', "zunionstore"),
     row("zinterstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]",
-        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Intersection), "Stores an intersection."),
+        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Intersection), "Stores an intersection.")
+        .event(b'z', "zinterstore"),
     row("zdiffstore destination numkeys key...", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Difference),
-        "Stores a difference."),
+        "Stores a difference.").event(b'z', "zdiffstore"),
     row("zintercard numkeys key... [LIMIT limit]", -3, READ, SOURCES, zintercard,
         "Counts the members of an intersection."),
 ];

@@ -28,17 +28,17 @@ pub(super) const ROWS: &[Row] = &[
     row("zrevrangebylex key max min [LIMIT offset count]",
         -4, READ, ONE_KEY, |draft, args| zrange(draft, args, Some((Member, true))), "ZRANGE with BYLEX and REV."),
     row("zrangestore destination source first last [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
-        -5, WRITE, TWO_KEYS, zrangestore, "Stores a range of members."),
+        -5, WRITE, TWO_KEYS, zrangestore, "Stores a range of members.").event(b'z', "zrangestore"),
     row("zcount key min max", 4, READ, ONE_KEY, |draft, args| count(draft, args, Score),
         "Counts the members between scores."),
     row("zlexcount key min max", 4, READ, ONE_KEY, |draft, args| count(draft, args, Member),
         "Counts those between members."),
     row("zremrangebyrank key first last", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Rank),
-        "Removes between ranks."),
+        "Removes between ranks.").event(b'z', "zremrangebyrank"),
     row("zremrangebyscore key min max", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Score),
-        "Removes between scores."),
+        "Removes between scores.").event(b'z', "zremrangebyscore"),
     row("zremrangebylex key min max", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Member),
-        "Removes between members."),
+        "Removes between members.").event(b'z', "zremrangebylex"),
 ];
 
 /// What the bounds of a range are.

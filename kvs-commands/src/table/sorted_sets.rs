@@ -17,9 +17,10 @@ const MAX: bool = true;
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("zadd key [NX | XX] [GT | LT] [CH] [INCR] (score member)...", -4, WRITE, ONE_KEY, zadd,
-        "Adds members, or changes their scores."),
-    row("zincrby key number member", 4, WRITE, ONE_KEY, zadd, "Adds to the score of a member."),
-    row("zrem key member...", -3, CLAIM, ONE_KEY, zrem, "Removes members; returns how many existed."),
+        "Adds members, or changes their scores.").event(b'z', "zadd"),
+    row("zincrby key number member", 4, WRITE, ONE_KEY, zadd, "Adds to the score of a member.").event(b'z', "zincr"),
+    row("zrem key member...", -3, CLAIM, ONE_KEY, zrem, "Removes members; returns how many existed.")
+        .event(b'z', "zrem"),
     row("zcard key", 2, READ, ONE_KEY, zcard, "Returns the number of members."),
     row("zscore key member", 3, READ, ONE_KEY, zscore, "Returns the score of a member."),
     row("zmscore key member...", -3, READ, ONE_KEY, zmscore, "Returns the scores of members."),
@@ -30,16 +31,18 @@ pub(super) const ROWS: &[Row] = &[
     row("zrandmember key [count [WITHSCORES]]", -2, READ, ONE_KEY, zrandmember, "Returns random members."),
     row("zscan key cursor [MATCH pattern] [COUNT count]", -3, READ, ONE_KEY, zscan,
         "Returns a page of the members with their scores."),
-    row("zpopmin key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members."),
-    row("zpopmax key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members."),
+    row("zpopmin key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members.")
+        .event(b'z', "zpopmin"),
+    row("zpopmax key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members.")
+        .event(b'z', "zpopmax"),
     row("bzpopmin key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MIN),
-        "ZPOPMIN that waits.").blocks(),
+        "ZPOPMIN that waits.").event(b'z', "zpopmin").blocks(),
     row("bzpopmax key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MAX),
-        "ZPOPMAX that waits.").blocks(),
+        "ZPOPMAX that waits.").event(b'z', "zpopmax").blocks(),
     row("zmpop numkeys key... (MIN | MAX) [COUNT count]", -4, POP, NO_KEY.and_computed(), zmpop,
-        "Takes members from the first set that has some."),
+        "Takes members from the first set that has some.").event(b'z', "zmpop"),
     row("bzmpop timeout numkeys key... (MIN | MAX) [COUNT count]", -5, POP, NO_KEY.and_computed(), zmpop,
-        "ZMPOP that waits.").blocks(),
+        "ZMPOP that waits.").event(b'z', "zmpop").blocks(),
 ];
 
 /// A member and its score.

@@ -17,30 +17,35 @@ const PAIRS: Keys = Keys::at(1, -1, 2);
 pub(super) const ROWS: &[Row] = &[
     row("get key", 2, READ, ONE_KEY, get, "Returns the value of a key.").label(Label::Get).returns_values(),
     row("set key value [NX | XX] [GET] [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | KEEPTTL]",
-        -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.").label(Label::Set),
-    row("setnx key value", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.").label(Label::SetIf),
+        -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.")
+        .event(b'$', "set").label(Label::Set),
+    row("setnx key value", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.")
+        .event(b'$', "set").label(Label::SetIf),
     row("setex key seconds value", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, SECONDS),
-        "Stores a value for some seconds.").label(Label::Set),
+        "Stores a value for some seconds.").event(b'$', "set").label(Label::Set),
     row("psetex key milliseconds value", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, MILLISECONDS),
-        "Stores a value for a while.").label(Label::Set),
-    row("getset key value", 3, WRITE, ONE_KEY, getset, "Stores a value and returns the old one.")
+        "Stores a value for a while.").event(b'$', "set").label(Label::Set),
+    row("getset key value", 3, WRITE, ONE_KEY, getset, "Stores a value and returns the old one.").event(b'$', "set")
         .label(Label::SetIf).returns_values(),
-    row("getdel key", 2, REMOVE, ONE_KEY, getdel, "Returns the value of a key and removes the key.")
+    row("getdel key", 2, REMOVE, ONE_KEY, getdel, "Returns the value of a key and removes the key.").event(b'g', "del")
         .label(Label::Take).returns_values(),
     row("getex key [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | PERSIST]", -2, REMOVE, ONE_KEY, getex,
-        "Returns a value and changes its expiry.").label(Label::Transaction).returns_values(),
+        "Returns a value and changes its expiry.").event(b'g', "expire").label(Label::Transaction).returns_values(),
     row("mget key...", -2, READ, ALL_KEYS, mget, "Returns the values of keys.")
         .label(Label::Get).returns_values().per_key(),
-    row("mset (key value)...", -3, WRITE, PAIRS, mset, "Stores several values.").label(Label::Batch),
+    row("mset (key value)...", -3, WRITE, PAIRS, mset, "Stores several values.").event(b'$', "set").label(Label::Batch),
     row("msetnx (key value)...", -3, WRITE, PAIRS, msetnx, "Stores several values if none of the keys exists.")
+        .event(b'$', "set")
         .label(Label::Transaction),
     row("strlen key", 2, READ, ONE_KEY, strlen, "Returns the length of a value.").label(Label::Length),
-    row("append key value", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.").label(Label::Add),
+    row("append key value", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.")
+        .event(b'$', "append").label(Label::Add),
     row("getrange key first last", 4, READ, ONE_KEY, getrange, "Returns a part of a value.")
         .label(Label::Get).returns_values(),
     row("substr key first last", 4, READ, ONE_KEY, getrange, "Returns a part of a value.")
         .label(Label::Get).returns_values(),
-    row("setrange key offset value", 4, WRITE, ONE_KEY, setrange, "Overwrites a part of a value; returns its length."),
+    row("setrange key offset value", 4, WRITE, ONE_KEY, setrange, "Overwrites a part of a value; returns its length.")
+        .event(b'$', "setrange"),
 ];
 
 /// `GET key`.
