@@ -28,6 +28,18 @@ fn a_full_redis_is_read_in_small_replies() {
 
 #[test]
 #[ignore = "needs Redis"]
+fn elements_that_suddenly_grow_cause_no_eviction() {
+    let (redis, server, _directory) = servers(&["--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru"]);
+    let fill = "for i = 1, 20120 do \
+                redis.call('RPUSH', 'jobs', string.rep('v', i > 10000 and i <= 10120 and 100000 or 20)) end";
+    run_commands(redis.addr, &format!("SET session 1\nEVAL \"{fill}\" 0"));
+    server.succeed(&format!("import --from-redis {}", redis.addr));
+    assert!(run_commands(redis.addr, "INFO stats").contains("evicted_keys:0"));
+    assert!(run_commands(server.addr, "LLEN jobs").starts_with(":20120"));
+}
+
+#[test]
+#[ignore = "needs Redis"]
 fn pushes_between_the_pages_of_a_list_repeat_no_element() {
     let (redis, server, _directory) = servers(&[]);
     run_commands(redis.addr, "EVAL \"for i = 1, 20000 do redis.call('RPUSH', 'jobs', i) end\" 0");

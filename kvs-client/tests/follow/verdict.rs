@@ -4,7 +4,7 @@ use std::thread;
 
 use super::{Follower, beside, verify};
 use crate::support::redis::{Redis, run_commands, servers};
-use crate::support::{free_address, until};
+use crate::support::{Server, free_address, until};
 
 #[test]
 #[ignore = "needs Redis"]
@@ -113,4 +113,28 @@ fn each_loss_needs_its_own_consent() {
         let outcome = server.run([&["import", "--from-redis", &url], flags].concat());
         assert!(outcome.code == Some(1) && outcome.errors.contains("'bitmap'"), "{}", outcome.errors);
     }
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn writes_that_a_full_redis_refuses_fail_the_move() {
+    let (redis, server, _directory) = servers(&[]);
+    run_commands(redis.addr, "SET session 1\nCONFIG SET maxmemory 1");
+    let follower = Follower::start(&server, redis.addr, &["--quiet-time", "2s"]);
+    let refused = |_| "EVAL \"redis.pcall('SET', 'late', 1)\" 0".to_owned();
+    beside(redis.addr, refused, || follower.assert_ends(1, "still receives writes"));
+    assert!(run_commands(redis.addr, "EXISTS late").starts_with(":0"));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_store_that_evicts_the_copies_fails_the_move() {
+    let directory = tempfile::tempdir().unwrap();
+    let redis = Redis::start(directory.path(), &[]);
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=33554432"];
+    let server = Server::start_with(&directory.path().join("data"), &flags);
+    let follower = Follower::start(&server, redis.addr, &[]);
+    run_commands(redis.addr, "EVAL \"for i = 1, 80 do redis.call('SET', i, string.rep('v', 500000)) end\" 0");
+    until("the store evicts", || (!run_commands(server.addr, "INFO stats").contains("evicted_keys:0")).then_some(()));
+    follower.assert_ends(1, "the store has evicted");
 }
