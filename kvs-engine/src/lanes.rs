@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 /// Identifies a lane. The requests without a lane share the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +17,7 @@ pub struct LaneId(u64);
 pub struct Lane {
     id: LaneId,
     barriers: Arc<AtomicUsize>,
+    is_confirmed: AtomicBool,
 }
 
 /// Counts as a request of its lane, until it is dropped.
@@ -26,7 +27,7 @@ pub struct Barrier(Arc<AtomicUsize>);
 impl Default for Lane {
     fn default() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        Self { id: LaneId(NEXT.fetch_add(1, Ordering::Relaxed)), barriers: Arc::default() }
+        Self { id: LaneId(NEXT.fetch_add(1, Ordering::Relaxed)), barriers: Arc::default(), is_confirmed: false.into() }
     }
 }
 
@@ -35,6 +36,17 @@ impl Lane {
     #[must_use]
     pub fn id(&self) -> LaneId {
         self.id
+    }
+
+    /// Sets whether the next requests have arrived before a successful [confirmation](crate::KvsEngine::confirm).
+    pub fn set_confirmed(&self, is_confirmed: bool) {
+        self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
+    }
+
+    /// See [`set_confirmed`](Self::set_confirmed).
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
     }
 
     /// Counts another request.

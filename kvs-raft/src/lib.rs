@@ -46,10 +46,10 @@
 //!
 //! # Reads
 //!
-//! Reads are linearizable. The leader reads from its own store, and responds when a majority has acknowledged a
-//! heartbeat that was sent after the read. A lease would save this round trip, but would depend on the clocks. A read
-//! of a key with a write in progress is queued behind that write. Scans and backups read the store of the
-//! member that receives them.
+//! Reads are linearizable. The leader reads from its own store when a majority has acknowledged a heartbeat that was
+//! sent after the read arrived. A lease would save this round trip, but would depend on the clocks. A read of a key
+//! with a write in progress is queued behind that write. Scans and backups read the store of the member that receives
+//! them.
 //!
 //! # Log and snapshots
 //!

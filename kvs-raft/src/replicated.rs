@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use kvs_engine::backup::Backup;
 use kvs_engine::database::{DatabaseStats, stored_key};
 use kvs_engine::feed::Feed;
+use kvs_engine::lanes::Lane;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
@@ -209,14 +210,24 @@ impl ReplicatedStore {
         not_ready(&self.shared.node).is_none()
     }
 
+    fn enqueue_work(&self, work: Work, completion: Completion) {
+        let is_confirmed = completion.lane().is_some_and(Lane::is_confirmed);
+        self.shared.frontend.enqueue(work, Origin::Local, completion, is_confirmed);
+    }
+
+    fn wait_for(&self, operation: Operation, is_confirmed: bool) -> Result<Outcome> {
+        let (sender, receiver) = mpsc::channel();
+        let completion = Completion::call(move |result| drop(sender.send(result)));
+        self.shared.frontend.enqueue(Work::Operation(operation), Origin::Local, completion, is_confirmed);
+        self.kick();
+        receiver.recv().map_err(|_| Error::Closed)?
+    }
+
     /// Waits until this member has applied all earlier writes. A write is earlier if, before this call, any member
     /// acknowledged it or it was submitted to this member.
     fn catch_up(&self) -> Result<()> {
-        let (sender, receiver) = mpsc::channel();
-        let read = Work::Operation(Operation::Get { key: POSITION_KEY.to_vec() });
-        self.shared.frontend.enqueue(read, Origin::Local, Completion::call(move |result| drop(sender.send(result))));
-        self.kick();
-        let Outcome::Value(Some(position)) = receiver.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
+        let read = Operation::Get { key: POSITION_KEY.to_vec() };
+        let Outcome::Value(Some(position)) = self.wait_for(read, false)? else { return Ok(()) };
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
@@ -288,11 +299,21 @@ impl KvsEngine for ReplicatedStore {
         if let Err(error) = check_operation(&operation, self.shared.frontend.store.options.limits) {
             return completion.complete(Err(error));
         }
-        self.shared.frontend.enqueue(Work::Operation(operation), Origin::Local, completion);
+        self.enqueue_work(Work::Operation(operation), completion);
+    }
+
+    fn execute(&self, operation: Operation) -> Result<Outcome> {
+        check_operation(&operation, self.shared.frontend.store.options.limits)?;
+        let is_confirmed = matches!(operation, Operation::Get { .. }) && {
+            let (sender, receiver) = mpsc::channel();
+            self.shared.frontend.confirm(move |is_confirmed| _ = sender.send(is_confirmed));
+            receiver.recv() == Ok(true)
+        };
+        self.wait_for(operation, is_confirmed)
     }
 
     fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        self.shared.frontend.enqueue(Work::Program(program), Origin::Local, completion);
+        self.enqueue_work(Work::Program(program), completion);
     }
 
     fn is_full(&self) -> bool {
@@ -325,7 +346,7 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
-        self.shared.frontend.confirm_reads(confirmed);
+        self.shared.frontend.confirm(confirmed);
     }
 
     fn show_confirmed(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {

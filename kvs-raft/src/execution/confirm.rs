@@ -1,7 +1,7 @@
 //! Confirms direct reads: asks a majority whether this member is still the leader.
 //!
-//! Invariant: only the response to a heartbeat that was sent after a read confirms that read. openraft's own
-//! confirmation does not ensure this. It takes the response to an earlier append for the response to a later one, if
+//! Invariant: only the response to a heartbeat that was sent after a read arrived confirms that read. openraft's
+//! own confirmation does not ensure this. It takes the response to an earlier append for the response to a later one, if
 //! both end with the same entry.
 
 use std::collections::BTreeSet;
@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use kvs_engine::Error;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{Instant as _, RaftMetrics};
@@ -19,37 +18,18 @@ use crate::base::tasks::{Instant, sleep, timeout};
 use crate::node::{Leader, Node};
 use crate::peers::raft_messages::Appended;
 use crate::peers::{Request, Response};
-use crate::requests::busy::Counters;
-use crate::requests::pending::Origin;
-use crate::requests::queue::DirectRead;
 use crate::storage::types::{Types, Vote};
 
 /// How long the fastest majority has to respond, before the other voters are asked too.
 const HEAD_START: Duration = Duration::from_millis(2);
 
-/// Completes direct reads, after a majority has confirmed that this member is still the leader. If the confirmation
-/// fails, retries each read through the log, unless one of its keys was written in the meantime.
+/// Answers the waiting confirmations, with one heartbeat for all of them. Runs until the member stops.
 pub(crate) async fn confirm_reads(node: Arc<Node>) {
-    let queue = &node.frontend.queue;
     let mut confirmer = Confirmer { node: &node, fastest: BTreeSet::new(), compared_at: Instant::now() };
-    while let Some(reads) = queue.next_reads().await {
+    loop {
+        let confirmations = node.frontend.queue.next_confirmations().await;
         let confirmed_term = confirmer.confirm().await;
-        for DirectRead { term, work, write_count, result, completion, unconfirmed } in reads {
-            if confirmed_term == Some(term) {
-                completion.complete(result);
-            } else if write_count.is_none_or(|count| queue.busy.write_count(&Counters::of(&work)) == count) {
-                // No write of the keys was queued since the read began, so a retry is safe.
-                completion.refund();
-                queue.push(work, Origin::Unconfirmed, completion);
-            } else {
-                // Fail the read instead of retrying it, because a retry could return the value of a write that the
-                // client sent after this read.
-                completion.complete(Err(Error::NoLeader));
-            }
-            // Stop counting this read as unconfirmed. `transfer_leader` waits until that count is zero.
-            drop(unconfirmed);
-        }
-        queue.wake();
+        confirmations.into_iter().for_each(|report| report(confirmed_term));
     }
 }
 

@@ -7,6 +7,7 @@ use futures::Stream;
 use kvs_engine::{Complete, Completion, KvsEngine as _, Work};
 use serde_json::value::RawValue;
 
+use crate::base::keys::POSITION_KEY;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::node::{Leader, Node};
@@ -52,27 +53,35 @@ pub(crate) struct Prepared {
     requests: Vec<kvs_engine::Result<Work>>,
     /// The message counts as in progress from its decoding on, so that a leader that stops still responds to it.
     forwarded: Arc<()>,
+    is_confirmed: bool,
 }
 
 /// Decodes messages, and reads the records of all their requests from the disk side by side, so that the Raft thread
-/// does not wait for the disk.
+/// does not wait for the disk. If the connection has nothing but these reads, has the leader confirmed for them.
 pub(crate) async fn prepare(
     messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
+    permit: &mut Permit,
     read_program: &ReadProgram,
 ) -> Vec<Result<Prepared, String>> {
     let mut prepared = Vec::with_capacity(messages.len());
     for texts in messages {
         let forwarded = Arc::clone(&node.forwarded);
         let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string());
-        prepared.push(requests.map(|requests| Prepared { requests, forwarded }));
+        prepared.push(requests.map(|requests| Prepared { requests, forwarded, is_confirmed: false }));
     }
-    let read = {
-        let requests = prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
-        node.frontend.store.get().disk_read_for(&mut requests.filter_map(Work::keys).flatten())
+    let (read, are_reads) = {
+        let requests = || prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
+        let is_direct = |work: &Work| work.is_read_only() && work.keys().is_some_and(|keys| keys != [POSITION_KEY]);
+        let read = node.frontend.store.get().disk_read_for(&mut requests().filter_map(Work::keys).flatten());
+        (read, requests().all(is_direct))
     };
     if let Some(read) = read {
         platform::compute(move || read.run()).await;
+    }
+    if are_reads && permit.outbox.lane().is_some_and(|lane| lane.barriers() == 0) && node.frontend.is_confirmed().await
+    {
+        prepared.iter_mut().flatten().for_each(|message| message.is_confirmed = true);
     }
     prepared
 }
@@ -80,7 +89,7 @@ pub(crate) async fn prepare(
 /// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
 /// was submitted.
 pub(crate) fn submit(
-    Prepared { requests, forwarded }: Prepared,
+    Prepared { requests, forwarded, is_confirmed }: Prepared,
     node: &Node,
     permit: &mut Permit,
 ) -> Result<impl Stream<Item = Response> + use<>, String> {
@@ -96,7 +105,12 @@ pub(crate) fn submit(
         let number = permit.outbox.add();
         let completion = Completion::new(Arc::clone(&permit.outbox) as Arc<dyn Complete>, number);
         match work {
-            Ok(work) => node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding), number), completion),
+            Ok(work) => node.frontend.enqueue(
+                work,
+                Origin::Forwarded(Arc::clone(&forwarding), number),
+                completion,
+                is_confirmed,
+            ),
             Err(error) => completion.complete(Err(error)),
         }
     }

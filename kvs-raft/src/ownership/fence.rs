@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs_engine::database::{is_internal, split};
-use kvs_engine::{Admission, Error, Kind, Operation, Result, Work};
+use kvs_engine::{Admission, Error, Kind, Result};
 use kvs_protocol::shards::{Moved, slot_of};
 
 use super::record::{Applied, Record, Step};
@@ -56,12 +56,6 @@ impl Fence {
     #[inline]
     pub(crate) fn check_open(&self) -> Result<()> {
         if let Self::Closed(reason) = self { Err(Error::WrongValue { reason }) } else { Ok(()) }
-    }
-
-    /// Checks the key of a get. Other work passes.
-    #[inline]
-    pub(crate) fn check_get(&self, work: &Work) -> Result<()> {
-        if let Work::Operation(Operation::Get { key }) = work { self.check(key) } else { Ok(()) }
     }
 
     /// Checks the keys that a request has changed.

@@ -39,23 +39,15 @@ impl BusyKeys {
         BusyGuard { keys: self.clone(), counters }
     }
 
-    /// The [write count](Self::write_count) of some keys; `None` if one of them is busy.
+    /// A number that changes with each write of one of these keys; `None` if one of them is busy.
     pub(crate) fn write_count_if_idle(&self, counters: &Counters) -> Option<u64> {
         let add = |sum, count: u64| (count & u64::from(u32::MAX) == 0).then_some(sum + (count >> 32));
-        self.counts(counters).try_fold(0, add)
+        let indexes = counters.indexes().iter().chain(&[MULTI_KEY]);
+        indexes.map(|counter| self.0[*counter].load(Ordering::Acquire)).try_fold(0, add)
     }
 
     pub(crate) fn is_idle(&self, key: &[u8]) -> bool {
         self.write_count_if_idle(&Counters::One(counter_of(key))).is_some()
-    }
-
-    /// A number that changes with each write of one of these keys.
-    pub(crate) fn write_count(&self, counters: &Counters) -> u64 {
-        self.counts(counters).map(|count| count >> 32).sum()
-    }
-
-    fn counts(&self, counters: &Counters) -> impl Iterator<Item = u64> {
-        counters.indexes().iter().chain(&[MULTI_KEY]).map(|counter| self.0[*counter].load(Ordering::Acquire))
     }
 }
 

@@ -50,8 +50,6 @@ pub(crate) enum Origin {
     Local,
     /// Another member has forwarded the operation to this member, with this number on its connection.
     Forwarded(Arc<Forwarding>, u64),
-    /// A direct read that was not confirmed. It never waits for memory, because later results may wait for it.
-    Unconfirmed,
 }
 
 /// A request with forwarded operations.
@@ -68,7 +66,7 @@ pub(crate) struct Forwarding {
 impl Waiter {
     /// Returns the waiter with its lane.
     pub(super) fn new(work: Work, origin: Origin, completion: Completion, busy: BusyGuard) -> (LaneId, Self) {
-        let lane = completion.lane().filter(|_| !matches!(origin, Origin::Unconfirmed));
+        let lane = completion.lane();
         let (id, barrier, arrived) = (lane.map(Lane::id).unwrap_or_default(), lane.map(Lane::barrier), Instant::now());
         let busy = Some(busy);
         (
@@ -91,14 +89,10 @@ impl Waiter {
         matches!(self.origin, Origin::Forwarded(..))
     }
 
-    fn has_memory(&self) -> bool {
-        matches!(self.origin, Origin::Unconfirmed) || self.completion.has_memory()
-    }
-
     /// Whether the request may leave the queue. A large one then has a turn.
     fn may_run(&mut self, turns: &Turns) -> bool {
         let bytes = self.completion.expected_bytes();
-        if !self.has_memory() {
+        if !self.completion.has_memory() {
             return false;
         }
         self.turn = (bytes >= LARGE_BYTES).then(|| turns.take(bytes)).flatten();
@@ -163,7 +157,9 @@ impl PendingBatch {
 
     /// Whether all lanes of the batch have memory for results.
     fn has_memory(&self) -> bool {
-        self.waiters.chunk_by(|(one, _), (next, _)| one.lane() == next.lane()).all(|run| run[0].1.has_memory())
+        self.waiters
+            .chunk_by(|(one, _), (next, _)| one.lane() == next.lane())
+            .all(|run| run[0].1.completion.has_memory())
     }
 
     /// When each request was queued.
@@ -179,7 +175,7 @@ impl PendingBatch {
     pub(crate) fn with_tickets(&self) -> impl Iterator<Item = (&Work, Option<Ticket>)> {
         self.waiters.iter().map(|(_, Waiter { work, origin, .. })| match origin {
             Origin::Forwarded(forwarding, number) => (work, forwarding.outbox.ticket(*number)),
-            Origin::Local | Origin::Unconfirmed => (work, None),
+            Origin::Local => (work, None),
         })
     }
 

@@ -2,8 +2,7 @@
 //! or as several rounds if it is large or slow.
 //!
 //! A batch is first *queued*. It is *sent* once this member has proposed it or has forwarded it to the leader. A sent
-//! batch completes, times out, or is requeued. The queue also holds the results of direct reads, which bypass the log,
-//! until a majority has confirmed the leader.
+//! batch completes, times out, or is requeued. The queue also holds the confirmations that wait for their heartbeat.
 //!
 //! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
 //! has no memory for their results, and behind a large request that waits for its [turn](super::turns).
@@ -15,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::lanes::{LaneId, Lanes};
-use kvs_engine::{Completion, Error, Outcome, Result, Work};
+use kvs_engine::{Completion, Error, Work};
 use openraft::Instant as _;
 use tokio::sync::Notify;
 
@@ -29,24 +28,13 @@ use crate::requests::turns::Turns;
 /// How often the requests that wait for memory or for a turn are checked again.
 const MEMORY_CHECK: Duration = Duration::from_millis(2);
 
-/// The result of a read that bypassed the log and used the leader's store. The client must not get the result until a
-/// majority confirms that this member is still the leader of `term`.
-pub(crate) struct DirectRead {
-    pub(crate) term: u64,
-    pub(crate) work: Work,
-    /// The write count of the keys before the read; see [`BusyKeys::write_count`]. `None` if a retry is always safe, and
-    /// `u64::MAX` for no retry.
-    pub(crate) write_count: Option<u64>,
-    pub(crate) result: Result<Outcome>,
-    pub(crate) completion: Completion,
-    /// The read counts as unconfirmed until this `Arc` is dropped.
-    pub(crate) unconfirmed: Arc<()>,
-}
+/// Receives the term in which a majority has confirmed this member as its leader; `None` if it has not.
+type Confirmation = Box<dyn FnOnce(Option<u64>) + Send>;
 
 #[derive(Default)]
 struct State {
     waiting: Lanes<Waiter>,
-    reads: Vec<DirectRead>,
+    confirmations: Vec<Confirmation>,
     /// The batches that were proposed or forwarded, oldest first, each with the start of its timeout.
     sent: VecDeque<(Instant, SentBatch)>,
     /// No timeout starts before this time.
@@ -60,7 +48,7 @@ pub(crate) struct Queue {
     state: Mutex<State>,
     pub(crate) busy: BusyKeys,
     batch_arrived: Notify,
-    read_arrived: Notify,
+    confirmation_arrived: Notify,
     /// The number of batches that were refused or given up.
     failures: AtomicU64,
 }
@@ -127,10 +115,11 @@ impl Queue {
         self.failures.load(Ordering::Relaxed)
     }
 
-    /// Wakes the Raft thread, which then takes the queued batches and reads.
+    /// Wakes the Raft thread, which then takes the queued requests.
     pub(crate) fn wake(&self) {
-        self.batch_arrived.notify_one();
-        self.read_arrived.notify_one();
+        if !self.state.locked().waiting.is_empty() {
+            self.batch_arrived.notify_one();
+        }
     }
 
     /// Waits for the next batch; `None` once the queue is closed.
@@ -185,29 +174,24 @@ impl Queue {
         expired.into_iter().for_each(|batch| self.give_up(batch));
     }
 
-    /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation. Call
-    /// [`wake`](Self::wake) afterwards.
-    pub(crate) fn push_read(&self, read: DirectRead) {
-        read.completion.charge(&read.result);
+    /// Adds a confirmation, and wakes the Raft thread.
+    pub(crate) fn push_confirmation(&self, confirmation: Confirmation) {
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
-            return read.completion.complete(Err(Error::Closed));
+            return confirmation(None);
         }
-        state.reads.push(read);
+        state.confirmations.push(confirmation);
+        drop(state);
+        self.confirmation_arrived.notify_one();
     }
 
-    /// Waits for reads and takes all of them; `None` once the queue is closed.
-    pub(crate) async fn next_reads(&self) -> Option<Vec<DirectRead>> {
-        loop {
-            {
-                let mut state = self.state.locked();
-                if !state.reads.is_empty() || state.is_closed {
-                    return Some(take(&mut state.reads)).filter(|reads| !reads.is_empty());
-                }
-            }
-            self.read_arrived.notified().await;
+    /// Waits for confirmations, and takes all of them.
+    pub(crate) async fn next_confirmations(&self) -> Vec<Confirmation> {
+        while self.state.locked().confirmations.is_empty() {
+            self.confirmation_arrived.notified().await;
         }
+        take(&mut self.state.locked().confirmations)
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -222,14 +206,13 @@ impl Queue {
 
     /// Fails all queued and all future operations with `Closed`. Sent batches can still complete.
     pub(crate) fn close(&self) {
-        let (batch, reads) = {
+        let (batch, confirmations) = {
             let mut state = self.state.locked();
             state.is_closed = true;
-            (PendingBatch::take_all(&mut state.waiting), take(&mut state.reads))
+            (PendingBatch::take_all(&mut state.waiting), take(&mut state.confirmations))
         };
         batch.fail(&Error::Closed);
-        reads.into_iter().for_each(|read| read.completion.complete(Err(Error::Closed)));
+        confirmations.into_iter().for_each(|report| report(None));
         self.batch_arrived.notify_one();
-        self.read_arrived.notify_one();
     }
 }

@@ -259,7 +259,10 @@ impl Servers {
             spawn(process.run(async move {
                 // When a pause ends, a new task may run before the suspended ones. So each reads the oldest request.
                 let (work, completion) = unread.lock().unwrap().pop_front()?;
-                node.frontend.enqueue(work, Origin::Local, completion);
+                // As on a connection, a read with further requests close behind it joins their round.
+                let is_last = unread.lock().unwrap().is_empty();
+                let is_confirmed = work.is_read_only() && is_last && node.frontend.is_confirmed().await;
+                node.frontend.enqueue(work, Origin::Local, completion, is_confirmed);
                 node.frontend.queue.wake();
                 result.await.ok()
             }))

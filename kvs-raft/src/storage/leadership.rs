@@ -2,8 +2,8 @@
 //! how much of the log this member has, and has applied.
 //!
 //! Once a leader has applied the first entry of its own term, its store has every acknowledged write. A *direct read*
-//! bypasses the log: it fetches the value from the store first, and then confirms that the member is still the leader
-//! of that term. The confirmation proves that no other leader accepted a newer write before the value was fetched.
+//! bypasses the log: a majority confirms that the member is still the leader of that term, and the read then uses the
+//! store. The confirmation proves that no other leader had accepted a write when the read arrived.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};

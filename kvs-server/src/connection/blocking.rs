@@ -98,7 +98,8 @@ impl Blocking {
         if !is_over && !is_connected() {
             return false;
         }
-        let request = PendingRequest { received: now, ..self.parked.take().expect("the request is parked") };
+        let request =
+            PendingRequest { received: now, is_confirmed: None, ..self.parked.take().expect("the request is parked") };
         if !is_over {
             pipeline.waiting.push_back((request, Task::Run(Request::Command(self.command.clone()))));
         } else if unblocked == Some(true) {

@@ -21,9 +21,6 @@ use crate::limits::TURN_TIME;
 use crate::memory::MemoryReservation;
 use crate::responses::pending::ResponseFormat;
 
-/// Fewer gets on a member gain nothing from a confirmation of their own.
-const MIN_CONFIRMED_GETS: usize = 4;
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shortcut {
     /// Decoded gets of either protocol. The engine copies durable values directly into the output.
@@ -81,13 +78,12 @@ pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) 
 /// Serves the consecutive gets at the front of the waiting requests.
 pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
     let is_confirmed = client.shared.handler.writes.is_of_group().then_some(true);
-    let has_gets = |count, is_confirmed| buffers.pipeline.plain_gets(0, is_confirmed).nth(count - 1).is_some();
-    let must_ask = is_confirmed.is_some() && has_gets(MIN_CONFIRMED_GETS, None);
-    if !(must_ask || has_gets(1, is_confirmed)) || !admit(Shortcut::WaitingGets, client, buffers, now) {
-        return Rest::MayRun;
-    }
-    if must_ask {
+    if is_confirmed.is_some() && buffers.pipeline.needs_confirmation() {
         return Rest::WaitsForConfirmation;
+    }
+    let has_get = buffers.pipeline.plain_gets(0, is_confirmed).next().is_some();
+    if !has_get || !admit(Shortcut::WaitingGets, client, buffers, now) {
+        return Rest::MayRun;
     }
     let (mut run, mut read) = (Gets::new(client, buffers, now), None);
     let Buffers { pipeline, writer, memory, .. } = buffers;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Request;
-use kvs_engine::DiskRead;
+use kvs_engine::{Complete as _, DiskRead};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
@@ -44,6 +44,9 @@ impl Job {
     pub(super) fn run(mut self) {
         let began = Instant::now();
         let mut now = began;
+        // Requests that have arrived during a confirmation need another one, so they wait for the next job.
+        let is_confirmed = self.waiting.front().and_then(|(request, _)| request.is_confirmed);
+        self.responses.lane().inspect(|lane| lane.set_confirmed(is_confirmed == Some(true)));
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
                 if let Some(read) = self.next_disk_read() {
@@ -52,8 +55,9 @@ impl Job {
                 self.handler
                     .prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).filter_map(|(_, work)| work.request()));
             }
-            let (request, work) = match self.waiting.pop_front_if(|next| self.handler.may_begin(next, &self.responses))
-            {
+            let (request, work) = match self.waiting.pop_front_if(|next| {
+                next.0.is_confirmed == is_confirmed && self.handler.may_begin(next, &self.responses)
+            }) {
                 Some((request, Task::Run(work))) => (request, work),
                 Some((request, Task::Maintain(work))) => {
                     let number = *self.current.insert(request.number);

@@ -180,6 +180,17 @@ impl Pipeline {
         })
     }
 
+    /// Whether the next requests include a read that a leader could serve from its store, once it is confirmed.
+    pub(super) fn needs_confirmation(&self) -> bool {
+        /// Fewer reads before a write share its round, which saves their round trip.
+        const MIN_READS: usize = 4;
+        let reads = self.waiting.iter().take_while(|(request, _)| !request.is_write && request.is_confirmed.is_none());
+        let mut reads = reads.filter_map(|(_, work)| work.request());
+        self.responses.waiting_writes() == 0
+            && !self.waiting.iter().take(MIN_READS).any(|(request, _)| request.is_write)
+            && reads.any(|read| read.keys().next().is_some() && !read.is_slow(true))
+    }
+
     /// Whether all pending requests are still waiting to start. In that case, the first one may get its response at
     /// once.
     pub(super) fn are_all_waiting(&self) -> bool {
