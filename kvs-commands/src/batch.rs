@@ -42,6 +42,8 @@ pub struct Batch {
     channels: Option<Arc<Channels>>,
     /// The scripts that the leader of a replicated store receives with the batch.
     attached: Vec<Arc<Script>>,
+    /// On the leader, the digest and the source of each of these scripts.
+    received: Vec<(String, Arc<[u8]>)>,
     /// The limits for the commands that a script calls. The server checks all other commands before they run.
     scope: Scope,
     /// See [`Program::client`].
@@ -72,7 +74,8 @@ impl Batch {
     }
 
     fn new(steps: Vec<Step>, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
-        Self { steps, watched, version, scripts, channels: None, attached: Vec::new(), scope: Scope::ALL, client: None }
+        let (attached, received) = Default::default();
+        Self { steps, watched, version, scripts, channels: None, attached, received, scope: Scope::ALL, client: None }
     }
 
     /// A transaction. Its commands that need no draft run at once.
@@ -132,10 +135,10 @@ impl Batch {
     /// # Errors
     /// The text is not a batch.
     pub fn from_json(json: &RawValue, scripts: Arc<Scripts>) -> std::result::Result<Self, String> {
-        let (steps, watched, version, scope) = wire::decode(json, &scripts)?;
+        let (steps, watched, version, scope, received) = wire::decode(json)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self::new(steps.unwrap_or_default(), watched, version, scripts).within(scope))
+        Ok(Self { scope, received, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
     }
 
     /// The stored keys whose values the reply may contain.
@@ -224,6 +227,9 @@ impl Program for Batch {
                 return Ok(to_outcome(Ok(Value::NilArray), self.version));
             }
         }
+        // The cache may have dropped a script. If one does not compile here, its command reports that it is missing.
+        let missing = self.received.iter().filter(|(digest, _)| self.scripts.find(digest.as_bytes()).is_none());
+        missing.for_each(|(_, source)| drop(self.scripts.load(source)));
         let taken = Taken::default();
         let mut draft = Draft::new(keys, &self.scripts, command::call);
         (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
@@ -240,6 +246,15 @@ impl Program for Batch {
 
     fn to_json(&self) -> Box<RawValue> {
         wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.attached, self.scope)
+    }
+
+    fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {
+        self.attached.iter().for_each(|script| detach(script.digest(), script.source()));
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, &[], self.scope)
+    }
+
+    fn attach(&mut self, digest: String, source: Arc<[u8]>) {
+        self.received.push((digest, source));
     }
 
     fn to_operation(&self) -> (Operation, Conversion) {

@@ -2,6 +2,7 @@
 //! Redis commands, transactions and scripts are programs.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
@@ -43,6 +44,17 @@ pub trait Program: Send + Sync + 'static {
 
     /// The JSON in which a member of a replicated store sends the program to its leader.
     fn to_json(&self) -> Box<RawValue>;
+
+    /// Like [`to_json`](Self::to_json), but passes each *attachment* to `detach` instead: a long text that many programs
+    /// share, such as a script, with a name that no other text has.
+    #[doc(hidden)]
+    fn to_detached_json(&self, _detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {
+        self.to_json()
+    }
+
+    /// Returns an [attachment](Self::to_detached_json) to a program that another member has forwarded.
+    #[doc(hidden)]
+    fn attach(&mut self, _name: String, _text: Arc<[u8]>) {}
 
     /// The program as one operation, for an engine or a leader that can't run programs.
     fn to_operation(&self) -> (Operation, Conversion);

@@ -29,6 +29,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-6.jsonl"),
     include_str!("../tests/fixtures/messages-7.jsonl"),
     include_str!("../tests/fixtures/messages-8.jsonl"),
+    include_str!("../tests/fixtures/messages-9.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

@@ -131,7 +131,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             Request::Submit(texts) => {
                 let mut messages = vec![texts];
                 ahead = add_arrived(&mut reader, &mut line, &mut messages);
-                for message in prepare(messages, node, &mut permit, read_program).await {
+                for message in prepare(messages, node, &permit, read_program).await {
                     let submitted = message.and_then(|message| submit(message, node, &mut permit));
                     let is_refused = submitted.is_err();
                     let response = submitted.map_or_else(refuse, |response| Box::pin(response));

@@ -13,7 +13,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::step::Step;
 use crate::command::Command;
-use crate::lua::{Script, Scripts};
+use crate::lua::Script;
 use crate::scope::Scope;
 use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form, messages::NOTE};
 
@@ -34,9 +34,9 @@ struct WireBatch<'a> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     watched: Option<Vec<(Text<'a>, u64)>>,
     steps: Vec<WireStep<'a>>,
-    /// The digest and the source of each script.
+    /// The digest and the source of each script, for a leader that keeps no attachments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    scripts: Vec<(Text<'a>, Text<'a>)>,
+    scripts: Vec<(String, Text<'a>)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,25 +78,19 @@ pub(super) fn encode(
         resp: version.number(),
         watched: watched.map(|watched| watched.iter().map(|(key, version)| (text(key), *version)).collect()),
         steps: steps.collect(),
-        scripts: scripts.iter().map(|script| (text(script.digest().as_bytes()), text(script.source()))).collect(),
+        scripts: scripts.iter().map(|script| (script.digest().to_owned(), text(script.source()))).collect(),
     };
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
 }
 
-/// The steps of a batch, its watched keys, the protocol of its reply, and the scope of its scripts.
-type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope);
+/// The steps of a batch, its watched keys, the protocol of its reply, the scope of its scripts, and their sources.
+type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope, Vec<(String, Arc<[u8]>)>);
 
-/// Decodes a batch, and adds its scripts to the cache. The steps are `None` if a newer member has sent a command that
-/// this version does not know.
-pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String> {
+/// The steps are `None` if a newer member has sent a command that this version does not know.
+pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
     let WireBatch { resp, watched, steps, scripts } =
         serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
-    for (Text(digest), Text(source)) in scripts {
-        if cache.find(&digest).is_none() {
-            // If the script does not compile here, its command reports that it is missing.
-            let _ = cache.load(&source);
-        }
-    }
+    let scripts = scripts.into_iter().map(|(digest, Text(source))| (digest, source.into())).collect();
     let mut scope = Scope::ALL;
     let step_of = |step| match step {
         WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
@@ -119,5 +113,5 @@ pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String
     let steps = steps.into_iter().map(step_of).collect();
     let watched =
         watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
-    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope))
+    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope, scripts))
 }

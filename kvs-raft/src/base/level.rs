@@ -10,11 +10,12 @@
 //! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
 //! | 7 | raw entries; requests of other shards |
 //! | 8 | forwarded programs name their client; `put` of a collection with a journal |
+//! | 9 | a connection carries each attachment of its programs once |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 8;
+pub(crate) const LEVEL: u32 = 9;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -31,6 +32,9 @@ pub(crate) const JOURNAL_LEVEL: u32 = 8;
 
 /// The level from which a leader takes the client of a forwarded program.
 pub(crate) const CLIENT_LEVEL: u32 = 8;
+
+/// The level from which a leader keeps the attachments of forwarded programs.
+pub(crate) const ATTACHMENT_LEVEL: u32 = 9;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Submits the requests that another member has forwarded to this leader, and turns their results into responses.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use futures::Stream;
 use kvs_engine::{Complete, Completion, KvsEngine as _, Work};
@@ -12,14 +12,15 @@ use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::node::{Leader, Node};
 use crate::peers::Response;
+use crate::requests::attachments::Attachments;
 use crate::requests::outbox::Outbox;
 use crate::requests::pending::{Forwarding, Origin};
 use crate::requests::work::{self, ReadProgram};
 use crate::storage::wire_result::WireResult;
 
 const NOT_LEADER: &str = "this member is not the leader";
-/// A longer program is read on another thread, because reading may compile a script.
-const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
+/// A longer program is read on another thread, so that it does not delay heartbeats.
+const MAX_QUICK_PROGRAM_BYTES: usize = 64 * 1024;
 
 /// Decides until when a connection may forward requests. Its sender may give up on requests that are still unread, and
 /// send later ones by another way. The unread ones must then never run, or they would overwrite the later ones.
@@ -28,6 +29,7 @@ pub(crate) struct Permit {
     /// The only term in which the connection may forward.
     term: Option<u64>,
     outbox: Arc<Outbox>,
+    attachments: Arc<Mutex<Attachments>>,
 }
 
 impl Permit {
@@ -36,7 +38,7 @@ impl Permit {
         let outbox = Arc::new(Outbox::new(receipts));
         let earlier = node.forwarders.locked().insert(sender, Arc::downgrade(&outbox));
         earlier.and_then(|earlier| earlier.upgrade()).inspect(|earlier| earlier.end());
-        Self { term: Some(node.local().term()), outbox }
+        Self { term: Some(node.local().term()), outbox, attachments: Arc::default() }
     }
 
     pub(crate) fn term(&self) -> Option<u64> {
@@ -61,13 +63,15 @@ pub(crate) struct Prepared {
 pub(crate) async fn prepare(
     messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
-    permit: &mut Permit,
+    permit: &Permit,
     read_program: &ReadProgram,
 ) -> Vec<Result<Prepared, String>> {
     let mut prepared = Vec::with_capacity(messages.len());
     for texts in messages {
         let forwarded = Arc::clone(&node.forwarded);
-        let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string());
+        let requests = decode(texts, Arc::clone(&permit.attachments), Arc::clone(read_program))
+            .await
+            .map_err(|error| error.to_string());
         prepared.push(requests.map(|requests| Prepared { requests, forwarded, is_confirmed: false }));
     }
     let (read, are_reads) = {
@@ -122,10 +126,12 @@ pub(crate) fn submit(
 
 async fn decode(
     texts: Vec<Box<RawValue>>,
+    attachments: Arc<Mutex<Attachments>>,
     read_program: ReadProgram,
 ) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
     let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && work::is_program(text));
-    let decode_all = move || texts.iter().map(|text| work::decode(text, &read_program)).collect();
+    let decode_all =
+        move || texts.iter().map(|text| work::decode(text, &mut attachments.locked(), &read_program)).collect();
     if is_slow { platform::compute(decode_all).await } else { decode_all() }
 }
 

@@ -21,6 +21,7 @@ use crate::base::level::PROGRAM_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::base::tasks::{Task, sleep};
+use crate::requests::attachments::Attachments;
 use crate::requests::frontend::Frontend;
 use crate::requests::old_leader;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
@@ -40,6 +41,7 @@ struct LeaderConnection {
     leader: u64,
     level: u32,
     writer: Writer,
+    attachments: Attachments,
     in_flight: Arc<Mutex<InFlight>>,
     _receiving: Task,
 }
@@ -89,7 +91,8 @@ impl Forwarder {
                 connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
-        let (line, conversions) = encode(&batch, connection.level, self.frontend.store.options.limits);
+        let (line, conversions) =
+            encode(&batch, connection.level, self.frontend.store.options.limits, &mut connection.attachments);
         self.frontend.queue.requeue_after(&mut batch, conversions.len());
         let sent = {
             let mut in_flight = connection.in_flight.locked();
@@ -130,13 +133,20 @@ impl Forwarder {
         let (queue, receipts) = (Arc::clone(&self.frontend.queue), Arc::clone(&self.frontend.store.receipts));
         let in_flight = Arc::new(Mutex::new(InFlight::new(queue, receipts, id)));
         let receiving = Task::spawn(link.receive_all(reader, receipts_term, Arc::clone(&in_flight)));
-        Ok(LeaderConnection { leader, level, writer, in_flight, _receiving: receiving })
+        Ok(LeaderConnection {
+            leader,
+            level,
+            writer,
+            attachments: Attachments::default(),
+            in_flight,
+            _receiving: receiving,
+        })
     }
 }
 
 /// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit), for a leader of
 /// `level`. Returns one conversion for each of these requests.
-fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Conversions) {
+fn encode(batch: &PendingBatch, level: u32, limits: Limits, sent: &mut Attachments) -> (Vec<u8>, Conversions) {
     let (mut line, mut conversions) = (br#"{"submit":["#.to_vec(), Vec::new());
     for work in batch.requests() {
         if line.len() >= MAX_BYTES {
@@ -147,7 +157,7 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Convers
         }
         let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
         let (adapted, conversion) = adapted.unzip();
-        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, &mut line);
+        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, sent, &mut line);
         conversions.push(conversion);
     }
     line.extend_from_slice(b"]}\n");
@@ -173,6 +183,10 @@ mod tests {
         queue
     }
 
+    fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Conversions) {
+        super::encode(batch, level, limits, &mut Attachments::default())
+    }
+
     fn write(key: &str) -> Work {
         Work::Program(Box::new(Script::Write(key.to_owned(), None)))
     }
@@ -188,7 +202,7 @@ mod tests {
         });
     }
 
-    /// An eviction that a client has sent.
+    /// An eviction that a client has sent, with an attachment.
     struct OfClient(Evict);
 
     impl Program for OfClient {
@@ -212,6 +226,11 @@ mod tests {
             self.0.to_json()
         }
 
+        fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<serde_json::value::RawValue> {
+            detach("name", b"text");
+            self.to_json()
+        }
+
         fn to_operation(&self) -> (Operation, kvs_engine::Conversion) {
             self.0.to_operation()
         }
@@ -225,6 +244,15 @@ mod tests {
             let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
             assert_eq!(line(8), include_str!("../../tests/fixtures/messages-8.jsonl"));
             assert_eq!(line(7), line(8).replace(r#","client":7"#, ""));
+        });
+    }
+
+    #[test]
+    fn a_leader_of_level_9_gets_an_attachment_once() {
+        simulate(0, async {
+            let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict(vec![b"k".into()])))));
+            let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9, Limits::default());
+            assert!(include_bytes!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
         });
     }
 

@@ -9,13 +9,15 @@ use kvs_engine::{
     Admission, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result, Round, Work,
     Writing,
 };
+use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::CLIENT_LEVEL;
+use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL};
 use crate::ownership::fence::Fence;
 use crate::panics;
+use crate::requests::attachments::{Attachment, Attachments};
 
 /// Reads a program that another member has forwarded: the inverse of [`Program::to_json`].
 #[doc(hidden)]
@@ -30,6 +32,8 @@ struct Tagged<'a> {
     /// See [`Program::client`].
     #[serde(skip_serializing_if = "Option::is_none")]
     client: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    attached: Vec<Attachment>,
 }
 
 /// The keys and the time on which a round runs.
@@ -90,12 +94,17 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
 }
 
 /// Appends the JSON in which a member forwards the work to a leader of `level`.
-pub(crate) fn encode(work: &Work, level: u32, to: &mut Vec<u8>) {
+pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
     let written = match work {
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
             let client = program.client().filter(|_| level >= CLIENT_LEVEL);
-            serde_json::to_writer(to, &Tagged { program: &program.to_json(), client })
+            let mut attached = Vec::new();
+            let program = &match level {
+                ..ATTACHMENT_LEVEL => program.to_json(),
+                _ => program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text))),
+            };
+            serde_json::to_writer(to, &Tagged { program, client, attached })
         }
     };
     written.expect("keys, values and numbers can be written as JSON");
@@ -109,15 +118,22 @@ pub(crate) fn is_program(text: &RawValue) -> bool {
 /// The inverse of [`encode`]. The inner error is the result of a program that can't be read.
 ///
 /// # Errors
-/// `text` is an unknown kind of operation.
-pub(crate) fn decode(text: &RawValue, read_program: &ReadProgram) -> serde_json::Result<Result<Work>> {
+/// `text` is an unknown kind of operation, or names an unknown attachment.
+pub(crate) fn decode(
+    text: &RawValue,
+    received: &mut Attachments,
+    read_program: &ReadProgram,
+) -> serde_json::Result<Result<Work>> {
     if !is_program(text) {
         return serde_json::from_str(text.get()).map(|operation| Ok(Work::Operation(operation)));
     }
-    let Tagged { program, client } = serde_json::from_str(text.get())?;
+    let Tagged { program, client, attached } = serde_json::from_str(text.get())?;
+    let attached: Option<Vec<_>> = attached.into_iter().map(|attachment| received.receive(attachment)).collect();
+    let attached = attached.ok_or_else(|| serde_json::Error::custom("an attachment is missing"))?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
     let work = |mut program: Box<dyn Program>| {
         client.into_iter().for_each(|client| program.set_client(client));
+        attached.into_iter().for_each(|(name, text)| program.attach(name, text));
         Work::Program(program)
     };
     Ok(panics::catch(|| read_program(program)).and_then(|read| read.map(work).map_err(unreadable)))
