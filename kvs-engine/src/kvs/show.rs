@@ -3,7 +3,7 @@
 //! records are prefetched together.
 //!
 //! Invariants:
-//! * only durable values are passed to the caller;
+//! * only durable values are passed to the caller. On a member of a group, its Raft log has made them durable;
 //! * a later key never sees an older state of the store than an earlier key.
 
 use super::index::PREFETCHED_KEYS;
@@ -14,12 +14,17 @@ use crate::database::split;
 use crate::kind::Kind;
 
 /// Implements [`KvsEngine::show_values`](crate::KvsEngine::show_values).
-/// The caller passes only keys within the key size limit.
-pub(super) fn show(reader: &Reader, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+/// The caller passes only keys within the key size limit. A record is durable up to `visible_sequence`.
+pub(super) fn show(
+    reader: &Reader,
+    keys: &[&[u8]],
+    visible_sequence: u64,
+    show: &mut dyn FnMut(Option<&[u8]>) -> bool,
+) {
     let mut buffers = (Vec::new(), Vec::new());
     for keys in keys.chunks(PREFETCHED_KEYS) {
         for (key, hash) in keys.iter().zip(hash_and_prefetch(reader, keys)) {
-            if !show_one(reader, key, &reader.look_up(hash), &mut buffers, show) {
+            if !show_one(reader, key, &reader.look_up(hash), visible_sequence, &mut buffers, show) {
                 return;
             }
         }
@@ -31,11 +36,11 @@ fn show_one(
     reader: &Reader,
     key: &[u8],
     lookup: &Lookup,
+    visible_sequence: u64,
     (buffer, decoded): &mut (Vec<u8>, Vec<u8>),
     show: &mut dyn FnMut(Option<&[u8]>) -> bool,
 ) -> bool {
     let Lookup { candidates, removed_at, view } = lookup;
-    let visible_sequence = reader.log.commit.visible_sequence();
     let shown = reader.search(key, candidates, view, buffer, |line| {
         let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
         let value = element.value.map(|value| value.decode(decoded)).transpose()?;

@@ -229,6 +229,19 @@ impl KvStore {
         self.core().updater.apply(steps, now, limits)
     }
 
+    /// Like [`show_values`](KvsEngine::show_values), and also shows what was [applied](Self::apply) and is not written yet.
+    #[doc(hidden)]
+    pub fn show_applied(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        self.show_up_to(u64::MAX, keys, show);
+    }
+
+    fn show_up_to(&self, sequence: u64, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        let core = self.core();
+        if core.background.check_open().is_ok() {
+            show::show(&core.reader, core.updater.limits.keys_within(keys), sequence, show);
+        }
+    }
+
     /// Whether the store has ever had a collection; see [`Source`](crate::Source).
     #[doc(hidden)]
     #[must_use]
@@ -489,10 +502,7 @@ impl KvsEngine for KvStore {
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        let core = self.core();
-        if core.background.check_open().is_ok() {
-            show::show(&core.reader, core.updater.limits.keys_within(keys), show);
-        }
+        self.show_up_to(self.core().reader.log.commit.visible_sequence(), keys, show);
     }
 
     fn version(&self, key: &[u8]) -> Result<u64> {

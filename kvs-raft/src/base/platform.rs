@@ -67,11 +67,6 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
     log.when_durable(log.last_sequence(), durable)
 }
 
-/// Starts writing the applied entries to the files of the store.
-pub(crate) fn write_store(store: &KvStore) {
-    store.kick();
-}
-
 /// Whether the current thread may queue requests. Only the simulation excludes threads.
 pub(crate) fn may_queue() -> bool {
     true

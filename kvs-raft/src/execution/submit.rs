@@ -119,7 +119,6 @@ pub(crate) fn submit(
         }
     }
     node.frontend.queue.wake();
-    node.frontend.store.get().kick();
     let responder = Responder { forwarding, are_harmless, _forwarded: forwarded };
     Ok(futures::stream::unfold(Some(responder), |responder| async { Some(responder?.respond().await) }))
 }

@@ -138,7 +138,7 @@ impl Frontend {
         if term.is_some() && term == self.serving_term() {
             // The slot may leave during the read, and its keys may be gone already.
             let keys = &keys[..keys.iter().take_while(may_show).count()];
-            store.show_values(keys, &mut |value| fence.is_same(&self.store.fence()) && show(value));
+            store.show_applied(keys, &mut |value| fence.is_same(&self.store.fence()) && show(value));
         }
     }
 

@@ -290,10 +290,6 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
     Ok(())
 }
 
-pub(crate) fn write_store(store: &KvStore) {
-    store.flush().unwrap();
-}
-
 /// The background thread of a store runs in real time, so it must not take part in the simulation.
 pub(crate) fn may_queue() -> bool {
     WORLD.with_borrow(|world| world.is_running)

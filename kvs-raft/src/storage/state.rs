@@ -9,19 +9,21 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::{Stream, StreamExt as _};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use kvs_engine::feed::Event;
 use kvs_engine::{Effects, Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step};
 use kvs_protocol::channels::{NOTES, RECEIPTS};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
+use openraft::{EntryPayload, Instant as _, OptionalSend, RaftSnapshotBuilder as _};
 use serde::{Deserialize, Serialize};
 
 use crate::base::group_id::GroupId;
 use crate::base::keys::{MEMBERS_KEY, POSITION_KEY};
 use crate::base::platform;
+use crate::base::tasks::{Instant, sleep, spawn};
 use crate::storage::element::Element;
 use crate::storage::entry::Members;
 use crate::storage::events::Announced;
@@ -34,6 +36,8 @@ use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership,
 
 /// A larger entry is applied on another thread, so that it does not delay heartbeats.
 const MAX_QUICK_BYTES: usize = 512 * 1024;
+/// How long applied entries stay in the store's buffer, unless they fill it. The log has them, and reads find them there.
+const WRITE_DELAY: Duration = Duration::from_millis(20);
 
 /// The last entry that the store contains.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -66,6 +70,8 @@ pub(crate) struct State {
     leadership: Arc<Leadership>,
     /// The group, as of the last change of the membership; `None` if it must be read again.
     group: Option<GroupId>,
+    /// When the store writes the applied entries to its files.
+    write_at: Option<Instant>,
 }
 
 /// An entry that the store contains.
@@ -180,7 +186,7 @@ impl State {
             None => StoredMembership::default(),
         };
         let meta = SnapshotMetaOf::<Types> { last_log_id: None, last_membership };
-        let mut state = Self { store, position: None, meta, leadership, group: None };
+        let mut state = Self { store, position: None, meta, leadership, group: None, write_at: None };
         state.read_position()?;
         state.meta.last_log_id = state.applied();
         Ok(state)
@@ -283,7 +289,11 @@ impl RaftStateMachine<Types> for State {
                 responder.send(results);
             }
         }
-        platform::write_store(&self.store.get());
+        if self.write_at.is_none_or(|at| at <= Instant::now()) {
+            self.write_at = Some(Instant::now() + WRITE_DELAY);
+            let store = Arc::downgrade(&self.store);
+            drop(spawn(sleep(WRITE_DELAY).map(move |()| store.upgrade().map(|store| store.get().kick()))));
+        }
         Ok(())
     }
 
@@ -329,6 +339,20 @@ mod tests {
         let ownership = Arc::default();
         let store = CurrentStore::open(directory, directory, Options::default(), local, ownership).unwrap();
         State::open(Arc::new(store), Arc::default()).unwrap()
+    }
+
+    #[test]
+    fn an_entry_is_shown_and_backed_up_before_the_store_has_written_it() {
+        platform::simulate(0, async {
+            let [data, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let mut state = open(data.path());
+            apply(&mut state, 7).await;
+            let (store, mut shown) = (state.store.get(), None);
+            store.show_applied(&[POSITION_KEY], &mut |value| shown.replace(value.is_some()).is_some());
+            assert_eq!(shown, Some(true));
+            store.backup(copy.path(), &[]).unwrap();
+            assert_eq!(Position::of(&KvStore::open(copy.path()).unwrap()).unwrap().unwrap().index, 7);
+        });
     }
 
     /// openraft stops if a snapshot names an entry that it has not applied.
