@@ -240,6 +240,8 @@ impl Program for Batch {
             (None, _) => wrap(Err(old_leader::try_again())),
             (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
         };
+        // A late request runs again, and must use its credit only once.
+        kvs_engine::deadline::check()?;
         self.scripts.accounts.settle(self.client, &taken, keys);
         Ok(outcome)
     }

@@ -130,6 +130,39 @@ fn a_script_that_exceeds_a_limit_changes_nothing() {
 }
 
 #[test]
+fn a_deadline_ends_scripts_and_reads_and_keeps_the_cache_of_scripts() {
+    use std::time::Duration;
+    let store = Store::with_clock(Clock::default());
+    let batch = |line: &str| {
+        let Request::Command(command) = Connection::new(&store, Route::Direct).accept_line(line).request else {
+            panic!()
+        };
+        Batch::of_command(command, kvs_protocol::resp::Version::Two, Arc::clone(&store.scripts))
+    };
+    // Whether the command has ended in time, and how often it has read the store.
+    let run = |line: &str, limit| {
+        let mut reads = 0;
+        let mut read = |_: &[u8], _| {
+            reads += 1;
+            Ok(None)
+        };
+        let mut draft = kvs_engine::Draft::new(&mut read, kvs_engine::Limits::default(), 0);
+        let is_in_time = kvs_engine::deadline::within(limit, || batch(line).run(&mut draft)).is_some();
+        drop(draft);
+        (is_in_time, reads > 0)
+    };
+    let long = Duration::from_hours(1);
+    assert_eq!([long, Duration::ZERO].map(|limit| run("HGET k f", limit)), [(true, true), (false, false)]);
+    let script = store.scripts.load(b"for _ = 1, 1000 do end").unwrap();
+    assert!(!run("SCRIPT FLUSH", long).0 && !run("SCRIPT LOAD return", long).0);
+    assert_eq!(store.scripts.size().0, 1);
+    let ends = |limit| {
+        kvs_engine::deadline::within(limit, || store.scripts.run(&script, &[], &[], &mut |_| unreachable!())).is_some()
+    };
+    assert_eq!([long, Duration::ZERO].map(ends), [true, false]);
+}
+
+#[test]
 fn an_old_leader_runs_the_commands_and_scripts_of_its_version() {
     let release =
         r#"EVAL 'return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0' 1 lock ann"#;

@@ -34,6 +34,7 @@ use trees::Trees;
 pub use trees::Writing;
 
 use crate::database::{is_internal, split};
+use crate::deadline;
 use crate::error::{Error, Result};
 use crate::head::node::Node;
 use crate::head::{Head, page_key, parse_head, parse_page, without_journal};
@@ -285,6 +286,7 @@ impl<'a> Draft<'a> {
 
     /// The node in a page; `None` if the page is missing.
     pub(crate) fn node(&mut self, id: u128, page: u64) -> Result<Option<Arc<Node>>> {
+        deadline::check()?;
         match self.changes.get(&page_key(id, page)) {
             Some(None) => Ok(None),
             Some(Some(Content::Page(node))) => Ok(Some(Arc::clone(node))),
@@ -463,6 +465,7 @@ impl<'a> Draft<'a> {
     }
 
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        deadline::check()?;
         if let Some(changed) = self.changes.get(key) {
             return Ok(changed.as_ref().map(|content| content.to_held(wants_value)));
         }

@@ -36,6 +36,8 @@ pub mod collection;
 mod completion;
 #[doc(hidden)]
 pub mod database;
+#[doc(hidden)]
+pub mod deadline;
 mod directory;
 mod draft;
 pub mod dump;

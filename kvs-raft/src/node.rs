@@ -1,8 +1,8 @@
 //! Starts the openraft node of this member, finds the leader, and transfers leadership. Also records election results,
 //! sets the fatal error of the member if openraft fails, and builds the `Hello` of this member.
 //!
-//! The node runs on the Raft thread, which `ReplicatedStore::open` starts. Client work runs on other threads, so it
-//! never delays a heartbeat.
+//! The node runs on the Raft thread, which `ReplicatedStore::open` starts. Slow requests run on other threads, so
+//! they delay no heartbeat.
 
 use std::collections::BTreeMap;
 use std::io;

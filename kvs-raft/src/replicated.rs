@@ -41,6 +41,8 @@ use crate::storage::state::Position;
 
 /// How often a scan checks whether this member has applied the newest entries.
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
+/// The stack of the Raft thread. A script may take 2 MiB of it.
+const STACK_BYTES: usize = 4 * 1024 * 1024;
 
 /// A handle to this member of a replicated store. It is cheap to clone.
 #[derive(Clone)]
@@ -126,7 +128,10 @@ impl ReplicatedStore {
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_started)?;
         let handle = runtime.handle().clone();
-        let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || runtime.block_on(serve));
+        let thread = thread::Builder::new()
+            .name("kvs-raft".to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn(move || runtime.block_on(serve));
         let thread = Mutex::new(Some(thread.map_err(not_started)?));
         let node = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
         let frontend = Arc::clone(&node.frontend);

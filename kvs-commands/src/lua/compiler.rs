@@ -29,6 +29,7 @@ pub(super) fn check_size(source: &[u8]) -> Result<(), Failure> {
 /// Returns the bytecode, or a syntax error that begins with its line number.
 pub(super) fn compile(source: &[u8]) -> Result<Result<Vec<u8>, String>, Failure> {
     check_size(source)?;
+    kvs_engine::deadline::check_unlimited()?;
     // Luau would silently ignore the rest of the source.
     if let Some(place) = source.iter().position(|&byte| byte == 0) {
         let line = source[..place].split(|&byte| byte == b'\n').count();

@@ -59,6 +59,7 @@ impl Guard {
     pub(super) fn check(&self) -> mlua::Result<()> {
         if self.exceeded.get().is_some()
             || self.created.elapsed().as_nanos() > u128::from(self.deadline_ns.load(Relaxed))
+            || kvs_engine::deadline::check().is_err()
         {
             return Err(self.exceed(Limit::Time));
         }

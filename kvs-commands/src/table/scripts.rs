@@ -125,6 +125,7 @@ fn exists(draft: &mut Draft, args: Args) -> Result<Value> {
 /// `SCRIPT FLUSH [ASYNC | SYNC]`.
 fn flush(draft: &mut Draft, args: Args) -> Result<Value> {
     check_flush_mode(args, "SCRIPT FLUSH only support SYNC|ASYNC option")?;
+    kvs_engine::deadline::check_unlimited()?;
     draft.scripts.flush();
     Ok(OK)
 }

@@ -121,6 +121,7 @@ fn load(source: &mut dyn Source, cache: &NodeCache, id: u128, numbers: Range<u64
     while let first = journal.numbers().end
         && first < numbers.end
     {
+        crate::deadline::check_unlimited()?;
         let keys: Vec<_> = (first..numbers.end.min(first + READ_AHEAD_RECORDS)).map(|it| journal_key(id, it)).collect();
         (cache.read_ahead)(&keys);
         for (key, number) in keys.iter().zip(first..) {

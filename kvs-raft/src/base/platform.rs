@@ -8,6 +8,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+pub(crate) use kvs_engine::deadline::within;
 use kvs_engine::log::FramedLog;
 use kvs_engine::{KvStore, KvsEngine as _, Result};
 use socket2::{SockRef, TcpKeepalive};

@@ -8,8 +8,9 @@
 use std::mem::take;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use kvs_engine::{Error, Operation, Result, Work};
+use kvs_engine::{Error, Result, Work};
 use openraft::Instant as _;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -19,18 +20,29 @@ use crate::base::tasks::Instant;
 use crate::execution::overlay::Overlay;
 use crate::execution::round::Round;
 use crate::node::Node;
-use crate::requests::pending::{MAX_BYTES, PendingBatch};
+use crate::requests::pending::PendingBatch;
 use crate::storage::proposal::Proposal;
 use crate::storage::types::{Callback, Types};
+
+/// On the Raft thread, a round takes no further request after this time.
+const QUICK_TIME: Duration = Duration::from_millis(2);
+/// On the Raft thread, a round is discarded after this time. It exceeds a time slice of the kernel, so that a busy
+/// machine discards no quick round.
+const DEADLINE: Duration = Duration::from_millis(10);
+/// On another thread, a round takes no further request after this time, so that a slow script does not delay the results
+/// before it by the scripts behind it.
+const MAX_TIME: Duration = Duration::from_millis(50);
 
 pub(crate) struct Proposer {
     node: Arc<Node>,
     overlay: Overlay,
+    /// Whether the last round took less than [`QUICK_TIME`].
+    was_quick: bool,
 }
 
 impl Proposer {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, overlay: Overlay::default() }
+        Self { node, overlay: Overlay::default(), was_quick: true }
     }
 
     /// The size of the entries that wait to be applied, as of the last round.
@@ -50,11 +62,15 @@ impl Proposer {
         let ownership = Arc::clone(&self.node.frontend.store.ownership);
         let Some(_turn) = ownership.turn.try_lock().ok().filter(|_| !self.overlay.is_full()) else { return Err(batch) };
         let (mut batch, round) = self.run(batch).await;
+        self.was_quick = round.as_ref().is_ok_and(|round| round.took < QUICK_TIME);
         match round {
             Ok(round) if ownership.must_wait(round.results.iter().flatten()) => Err(batch),
             Ok(round) => {
                 self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
-                batch.last_lane().filter(|_| round.is_slow).inspect(|lane| self.node.frontend.queue.put_last(*lane));
+                batch
+                    .last_lane()
+                    .filter(|_| round.took >= MAX_TIME)
+                    .inspect(|lane| self.node.frontend.queue.put_last(*lane));
                 batch.record_round(&round.results, &round.have_effects);
                 if self.needs_entry(term, &batch, &round) {
                     return self.append(term, batch, round).await;
@@ -63,6 +79,8 @@ impl Proposer {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
                     Err(error) => batch.fail(&error),
                 });
+                // Such a round waits for nothing, so a series of them must let the other tasks run.
+                tokio::task::yield_now().await;
                 Ok(())
             }
             Err(damage) => {
@@ -75,21 +93,20 @@ impl Proposer {
         }
     }
 
-    /// Runs short gets and sets on the Raft thread, and everything else on another thread, so that heartbeats continue.
+    /// Tries a round on the Raft thread, which saves two changes of the thread. A slow round runs on another thread, so
+    /// that heartbeats continue, and so does the round after it.
     async fn run(&mut self, batch: PendingBatch) -> (PendingBatch, Result<Round>) {
-        let is_quick = |work: &Work| match work {
-            Work::Operation(Operation::Get { .. }) => true,
-            Work::Operation(Operation::Set { value, .. }) => value.len() <= MAX_BYTES,
-            _ => false,
-        };
-        if batch.requests().all(is_quick) {
-            let round = Round::run(&self.node, &self.overlay, &batch);
+        if self.was_quick
+            && !batch.has_large_request()
+            && let Some(round) =
+                platform::within(DEADLINE, || Round::run(&self.node, &self.overlay, &batch, QUICK_TIME))
+        {
             return (batch, round);
         }
         let (node, overlay) = (Arc::clone(&self.node), take(&mut self.overlay));
         self.node.begin_round();
         let (round, batch, overlay) =
-            platform::compute(move || (Round::run(&node, &overlay, &batch), batch, overlay)).await;
+            platform::compute(move || (Round::run(&node, &overlay, &batch, MAX_TIME), batch, overlay)).await;
         self.overlay = overlay;
         self.node.end_round(round.iter().flat_map(|round| &round.proposal).map(Proposal::bytes).sum());
         (batch, round)

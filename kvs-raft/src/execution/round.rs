@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
-use kvs_engine::{Admission, CacheUpdate, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing};
+use kvs_engine::{
+    Admission, CacheUpdate, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing, deadline,
+};
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::LEAD_NOTE;
 
@@ -19,15 +21,12 @@ use crate::base::platform;
 use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
 use crate::node::Node;
-use crate::requests::pending::PendingBatch;
+use crate::requests::pending::{MAX_BYTES, PendingBatch};
 use crate::requests::work::View;
 use crate::storage::element::Element;
 use crate::storage::proposal::Proposal;
 use crate::storage::receipts::Issued;
 
-/// A round takes no further request after this time, so that a slow script does not delay the results before it by the
-/// scripts behind it.
-const MAX_TIME: Duration = Duration::from_millis(50);
 /// The limit of the log, less a margin. Only over 70 MiB of short strings of control characters reach it.
 const MAX_ENTRY_BYTES: usize = kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES - 1024;
 
@@ -42,16 +41,15 @@ pub(crate) struct Round {
     pub(crate) cache_update: CacheUpdate,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
-    /// Whether the round has used up its time.
-    pub(crate) is_slow: bool,
+    pub(crate) took: Duration,
 }
 
 impl Round {
-    /// Runs the first requests of a batch, up to the limits of a round.
+    /// Runs the first requests of a batch, up to the limits of a round. It takes no further one after `max_time`.
     ///
     /// # Errors
-    /// [`Error::Corruption`] if a request has met damaged data.
-    pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch) -> Result<Self> {
+    /// [`Error::Corruption`] if a request has met damaged data, and the errors of a [`deadline`].
+    pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch, max_time: Duration) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
@@ -88,8 +86,11 @@ impl Round {
             limits: options.limits,
             now,
         };
-        let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME;
+        let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= max_time;
         let round = view.run(batch.requests(), admit, is_late)?;
+        if round.changes.iter().flat_map(|(_, held)| held).map(|held| held.value.len()).sum::<usize>() > 2 * MAX_BYTES {
+            deadline::check_unlimited()?;
+        }
         let (mut results, mut have_effects) = (Vec::new(), Vec::new());
         let (mut refusals, mut receipts) = (0, Issued::default());
         for ((work, ticket), Ran { result, has_effect, is_refused }) in batch.with_tickets().zip(round.ran) {
@@ -116,14 +117,7 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        Ok(Self {
-            results,
-            have_effects,
-            changes,
-            cache_update: round.cache_update,
-            proposal,
-            is_slow: elapsed() >= MAX_TIME,
-        })
+        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal, took: elapsed() })
     }
 
     /// Whether the entry of the round would have no change and no message.

@@ -167,6 +167,11 @@ impl PendingBatch {
         self.waiters.iter().map(|(_, waiter)| waiter.arrived)
     }
 
+    /// Whether one request or its expected result would fill a round.
+    pub(crate) fn has_large_request(&self) -> bool {
+        self.waiters.iter().any(|(_, waiter)| waiter.completion.expected_bytes() > MAX_BYTES)
+    }
+
     pub(crate) fn last_lane(&self) -> Option<LaneId> {
         self.waiters.last().map(|(place, _)| place.lane())
     }

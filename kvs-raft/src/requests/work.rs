@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
+use kvs_engine::deadline::check_unlimited;
 use kvs_engine::{
     Admission, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result, Round, Work,
     Writing,
@@ -76,8 +77,12 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
             })
         };
         let is_listed = |key: &Vec<u8>| keys::check_key(key).is_ok() && fence.admits(key);
-        let list = |database| Ok(list(database)?.into_iter().filter(is_listed).collect());
+        let list = |database| {
+            check_unlimited()?;
+            Ok(list(database)?.into_iter().filter(is_listed).collect())
+        };
         let page = |database, cursor, count| {
+            check_unlimited()?;
             page(database, cursor, count).map(|(keys, next)| (keys.into_iter().filter(is_listed).collect(), next))
         };
         let admit = |request: &Admission<'_>| {

@@ -255,6 +255,12 @@ pub(crate) async fn compute<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Only the time that `work` has [spent](spend) counts.
+pub(crate) fn within<T>(limit: Duration, work: impl FnOnce() -> T) -> Option<T> {
+    let elapsed = stopwatch();
+    kvs_engine::deadline::within(Duration::from_hours(1), work).filter(|_| elapsed() < limit)
+}
+
 /// Makes the current computation take longer.
 pub(crate) fn spend(time: Duration) {
     WORLD.with_borrow_mut(|world| world.spent += time);
