@@ -38,6 +38,11 @@ pub trait Listener: Send + Sync + 'static {
     /// The subscriptions of this server's clients.
     fn subscriptions(&self) -> Subscriptions;
 
+    /// Whether a client waits for events.
+    fn has_clients(&self) -> bool {
+        true
+    }
+
     /// Receives the subscriptions that the other members have reported.
     fn remote_subscriptions(&self, _reports: &[Subscriptions]) {}
 }
@@ -47,6 +52,7 @@ pub trait Listener: Send + Sync + 'static {
 pub struct Feed {
     wants_strings: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
+    on_expected_client: OnceLock<Box<dyn Fn() + Send + Sync>>,
     /// Taken under the key locks, and held while the listener runs. No I/O happens under it.
     state: Mutex<State>,
     remote_subscriptions: Mutex<Arc<Vec<Subscriptions>>>,
@@ -70,9 +76,27 @@ impl Feed {
         self.wants_strings.load(Ordering::Relaxed)
     }
 
-    /// Makes the changes of strings and the removals events too, from now on.
+    /// Makes the changes of strings and the removals events too, from now on, for an [expected](Self::expect_client)
+    /// client.
     pub fn keep_strings(&self) {
         self.wants_strings.store(true, Ordering::SeqCst);
+        self.expect_client();
+    }
+
+    /// Reports that a client is about to wait for changes. A follower without such clients gets its changes late.
+    pub fn expect_client(&self) {
+        self.on_expected_client.get().inspect(|report| report());
+    }
+
+    /// Sets the receiver of [`expect_client`](Self::expect_client). Only the first call has an effect.
+    pub fn when_client_is_expected(&self, report: impl Fn() + Send + Sync + 'static) {
+        self.on_expected_client.get_or_init(|| Box::new(report));
+    }
+
+    /// See [`Listener::has_clients`].
+    #[must_use]
+    pub fn has_clients(&self) -> bool {
+        self.listener.get().is_some_and(|listener| listener.has_clients())
     }
 
     /// The events for the effects of a request. `expired` has the keys that the request found expired.

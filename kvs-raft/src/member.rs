@@ -23,6 +23,7 @@ use crate::base::timing::Timing;
 use crate::group::rebuild::{self, Inspection};
 use crate::group::recover::{self, leave_if_requested};
 use crate::ownership::{Ownership, ShardSettings};
+use crate::peers::followers::Followers;
 use crate::peers::liveness::Liveness;
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
@@ -86,6 +87,7 @@ impl Member {
             timing,
             clock,
             liveness,
+            followers: Followers::default(),
             metrics,
             client_address: OnceLock::new(),
             subscriptions_changed: Notify::new(),

@@ -87,7 +87,7 @@ impl Node {
         if let Some(vote) = store.local.metadata().vote() {
             store.local.remember_vote(&Vote::new(vote.leader_id().term, vote.leader_id().voted_for));
         }
-        let peers = Peers { network: Arc::clone(&network), timing: own.timing };
+        let peers = Peers { network: Arc::clone(&network), own: Arc::clone(&own) };
         let raft = Raft::new(store.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
         own.metrics.get_or_init(|| raft.metrics());
         Ok(Arc::new(Self {
@@ -227,6 +227,7 @@ impl Node {
     /// Waits until all direct reads are confirmed, and then transfers leadership to `next`.
     pub(crate) async fn transfer_leader(&self, next: u64) -> Result<(), String> {
         self.frontend.leadership.record_hand_over();
+        self.raft.voter_ids().for_each(|voter| self.own.followers.hurry(voter, self.own.timing.patience()));
         while self.frontend.has_unconfirmed_reads() {
             sleep(Duration::from_millis(1)).await;
         }

@@ -127,6 +127,10 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
             }
+            Request::Listen(follower) => {
+                node.own.followers.hurry(follower, node.own.timing.silence());
+                once(ready(Response::Done)).boxed()
+            }
             Request::Scan(scan) => start(remote_scan::serve(Arc::clone(node), scan)),
             Request::Submit(texts) => {
                 let mut messages = vec![texts];

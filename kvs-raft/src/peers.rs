@@ -2,9 +2,9 @@
 //! response, and the responses are sent in the order of the requests.
 
 pub(crate) mod client;
-mod commit_notices;
 pub(crate) mod connection;
 pub(crate) mod dial;
+pub(crate) mod followers;
 pub(crate) mod forward;
 pub(crate) mod hello;
 mod in_flight;
@@ -12,6 +12,7 @@ mod leader_link;
 pub(crate) mod liveness;
 pub(crate) mod local_member;
 pub(crate) mod network;
+mod pacer;
 pub(crate) mod page;
 mod probe;
 pub(crate) mod raft_messages;
@@ -69,6 +70,8 @@ pub(crate) enum Request {
     },
     /// The operations and programs that a member forwards to the leader.
     Submit(Vec<Box<RawValue>>),
+    /// The follower with this node id has listeners, and needs the entries and commits of the next second at once.
+    Listen(u64),
     /// The next page of a scan that began on the receiver.
     Scan(WireScan),
     /// A request of another shard. It needs no `Hello` before it.

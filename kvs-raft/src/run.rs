@@ -24,6 +24,7 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadP
         Task::spawn(health::log_warnings(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
         Task::spawn(subscribers::collect(Arc::clone(&node))),
+        Task::spawn(subscribers::report_listeners(Arc::clone(&node))),
         Task::spawn(shards::run(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
     ];

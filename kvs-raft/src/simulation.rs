@@ -11,6 +11,7 @@ mod collections;
 mod exactly_once;
 mod founding;
 mod late_messages;
+mod pacing;
 mod pipeline;
 mod rounds;
 mod scenarios;
@@ -93,6 +94,10 @@ impl History {
         let history = Self::default();
         simulate(seed, async {
             let servers = Servers::new([1, 3, 3, 5][random_below(4)]);
+            if seed % 2 == 1 {
+                // Only fast commits let a spare follower lag.
+                platform::make_steady();
+            }
             let clients = join_all((0..CLIENTS).map(|_| history.run_client(&servers)));
             let pipelines = Pipelines::default();
             let pipelining =

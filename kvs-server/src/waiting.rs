@@ -38,8 +38,8 @@ pub(crate) struct WaitingFigures {
 impl Waiting {
     /// Begins to listen to the feed, if the engine has one.
     pub(crate) fn new(feed: Option<Arc<Feed>>, channels: Arc<Channels>, evicted_keys: IntCounter) -> Arc<Self> {
-        let waiting =
-            Arc::new(Self { waiters: Arc::default(), channels, watchers: watch::Sender::new(0), evicted_keys });
+        let waiters = Arc::new(Waiters::new(feed.as_ref()));
+        let waiting = Arc::new(Self { waiters, channels, watchers: watch::Sender::new(0), evicted_keys });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -108,6 +108,10 @@ impl Listener for Waiting {
 
     fn subscriptions(&self) -> Subscriptions {
         self.channels.subscriptions()
+    }
+
+    fn has_clients(&self) -> bool {
+        self.figures().clients() > 0
     }
 
     fn remote_subscriptions(&self, reports: &[Subscriptions]) {

@@ -41,6 +41,7 @@ pub(crate) async fn request(node: Arc<Node>, database: u8, scan: Scan) -> Result
 
 /// Reads a page for another member.
 pub(crate) async fn serve(node: Arc<Node>, scan: WireScan) -> io::Result<Response> {
+    node.frontend.store.feed.expect_client();
     timeout(node.own.timing.patience(), node.frontend.leadership.wait_until_applied(scan.applied)).await?;
     let database = Some(scan.database).filter(|database| *database < DATABASES).ok_or(io::ErrorKind::InvalidInput)?;
     let read = move || {

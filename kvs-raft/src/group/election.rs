@@ -2,7 +2,7 @@
 //!
 //! A follower campaigns when the leader has been silent for too long. Both heartbeats and probes end the silence. The
 //! probes come from other threads of the leader, so a slow disk or a large entry causes no election. The followers
-//! campaign one after another, in the order of their node ids, because a split vote takes long on a slow network.
+//! campaign one after another, because a split vote takes long on a slow network.
 //! Each campaign begins with a pre-vote, which changes nothing if the others still have a leader.
 
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(crate) async fn watch(node: Arc<Node>) {
             continue;
         }
         let silence = node.own.liveness.tick(TICK).min(pause);
-        let is_due = silence >= timing.silence() + turn(&metrics) * timing.heartbeat() + jitter;
+        let is_due = silence >= timing.silence() + turn(&node, &metrics) * timing.heartbeat() + jitter;
         if is_due && may_vote_for(&node, node.frontend.leadership.last_entry()) {
             (pause, jitter) = (Duration::ZERO, random_jitter(timing));
             if node.raft.trigger().elect(true).await.is_err() {
@@ -58,10 +58,13 @@ fn random_jitter(timing: Timing) -> Duration {
     timing.round_trip * u32::try_from(random() % 100).expect("the remainder is below 100") / 100
 }
 
-/// How many voters campaign before this one.
-fn turn(metrics: &RaftMetrics<Types>) -> u32 {
-    let voters = metrics.membership_config.membership().voter_ids();
-    voters.map(|voter| u32::from(voter < metrics.id && Some(voter) != metrics.current_leader)).sum()
+/// How many voters campaign before this one: those with a newer log, because a spare follower lags and can't win, and
+/// then those with a lower node id.
+fn turn(node: &Node, metrics: &RaftMetrics<Types>) -> u32 {
+    let (members, own) = (metrics.membership_config.membership(), node.frontend.leadership.last_entry());
+    let last_entry = |voter| node.network.last_entry(&members.get_node(&voter)?.addr, voter);
+    let others = members.voter_ids().filter(|voter| Some(*voter) != metrics.current_leader);
+    others.map(|voter| u32::from((last_entry(voter).or(own), metrics.id) > (own, voter))).sum()
 }
 
 /// Records whether this leader still has a majority. A leader without one stops its heartbeats. Otherwise the followers

@@ -1,10 +1,16 @@
-//! Passes the subscriptions that the other members report in their `Hello` to the feed of this member.
+//! Connects the feed of this member with the other members: passes their subscriptions to the feed, and tells the leader
+//! that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::tasks::timeout;
-use crate::node::Node;
+use futures::future::join;
+use tokio::sync::Notify;
+
+use crate::base::level::LISTEN_LEVEL;
+use crate::base::tasks::{sleep, timeout};
+use crate::node::{Leader, Node};
+use crate::peers::Request;
 
 /// After this time, the subscriptions of a member that no longer responds are dropped.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -16,4 +22,24 @@ pub(crate) async fn collect(node: Arc<Node>) {
         let reported = node.network.contacts().into_values().filter_map(|contact| contact.hello.subscriptions.clone());
         node.frontend.store.feed.set_remote_subscriptions(reported.collect());
     }
+}
+
+/// Reports the first listener at once, and repeats that while there is one. Runs until the member stops.
+pub(crate) async fn report_listeners(node: Arc<Node>) {
+    let (feed, interval) = (&node.frontend.store.feed, node.own.timing.heartbeat());
+    let expected = Arc::new(Notify::new());
+    let sender = Arc::clone(&expected);
+    feed.when_client_is_expected(move || sender.notify_one());
+    loop {
+        if feed.has_clients() || timeout(interval, expected.notified()).await.is_ok() {
+            drop(join(timeout(interval, report(&node)), sleep(interval)).await);
+        }
+    }
+}
+
+async fn report(node: &Node) -> Option<()> {
+    let Leader::Remote { node: leader, address } = node.leader() else { return None };
+    node.network.last_level(&address).filter(|level| *level >= LISTEN_LEVEL)?;
+    let mut connection = node.network.take(&address, leader).await.ok()?;
+    connection.call(&Request::Listen(*node.raft.node_id())).await.ok().map(drop)
 }

@@ -12,20 +12,23 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _, stream};
 use openraft::alias::SnapshotOf;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{BasicNode, Instant as _, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
 use super::connection::unexpected;
+use super::local_member::LocalMember;
 use super::network::Network;
 use super::route::Lease;
 use super::snapshot::send_snapshot;
-use super::{Request, Response, commit_notices};
-use crate::base::tasks::timeout;
+use super::{Request, Response, pacer};
+use crate::base::level::LISTEN_LEVEL;
+use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::{Timing, allowance};
 use crate::storage::snapshot::Snapshot;
 use crate::storage::types::{LogId, Types, Vote, proposed_bytes};
@@ -45,9 +48,25 @@ impl Peer {
         self.peers.network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))
     }
 
+    /// Records a success. Adds the end of the member's log to a conflict, so that openraft need not search for it.
+    fn record(&self, mut result: AppendResult<Types>) -> AppendResult<Types> {
+        let Peers { network, own } = &self.peers;
+        match (&mut result, own.metrics.get().map(|metrics| metrics.borrow_watched())) {
+            (Ok(last), Some(metrics)) => {
+                own.followers.acknowledge(self.node, *last, metrics.id, metrics.membership_config.membership());
+            }
+            (Err(AppendError::Conflict { hint, .. }), _) => {
+                let last = network.last_entry(&self.address, self.node);
+                *hint = last.map(|(term, index)| ConflictHint::new(vec![LogId::new_term_index(term, index)]));
+            }
+            _ => {}
+        }
+        result
+    }
+
     async fn call(&self, request: Request) -> Result<Response, Unreachable<Types>> {
         let mut connection = self.connection().await?;
-        match timeout(self.peers.timing.patience(), connection.call(&request)).await.flatten() {
+        match timeout(self.peers.own.timing.patience(), connection.call(&request)).await.flatten() {
             Ok(Response::Refused(cause)) => Err(Unreachable::from_string(cause)),
             response => response.map_err(|error| Unreachable::new(&error)),
         }
@@ -85,15 +104,17 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let (connection, timing) = (self.connection().await?, self.peers.timing);
-            let requests = commit_notices::merge(requests);
+            let (peer, connection, timing) = (&*self, self.connection().await?, self.peers.own.timing);
+            // A follower needs time to report its listeners to a new leader.
+            let reports_from = (connection.level >= LISTEN_LEVEL).then(|| Instant::now() + timing.silence());
+            let requests = pacer::pace(requests, &peer.peers.own.followers, peer.node, reports_from);
             let appends = Appends { requests, has_sent_all: false, connection, timing, sent: VecDeque::new() };
             // The stream ends after an error, and after an append that the member has rejected.
-            let responses: AppendResults<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
+            let responses: AppendResults<'a> = Box::pin(stream::try_unfold(Some(appends), move |appends| async move {
                 let Some(mut appends) = appends else { return Ok(None) };
                 let result = appends.next().await.map_err(|error| Unreachable::new(&error))?;
                 let rest = matches!(result, Some(Ok(_))).then_some(appends);
-                Ok(result.map(|result| (result, rest)))
+                Ok(result.map(|result| (peer.record(result), rest)))
             }));
             Ok(responses)
         })
@@ -208,7 +229,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<S> {
 #[derive(Clone)]
 pub(crate) struct Peers {
     pub(crate) network: Arc<Network>,
-    pub(crate) timing: Timing,
+    pub(crate) own: Arc<LocalMember>,
 }
 
 impl RaftNetworkFactory<Types> for Peers {

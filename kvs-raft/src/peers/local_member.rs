@@ -8,6 +8,7 @@ use kvs_engine::Clock;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::Notify;
 
+use super::followers::Followers;
 use super::hello::Lead;
 use super::liveness::Liveness;
 use super::secure::Security;
@@ -29,6 +30,7 @@ pub(crate) struct LocalMember {
     /// The clock by which keys expire.
     pub(crate) clock: Clock,
     pub(crate) liveness: Liveness,
+    pub(crate) followers: Followers,
     /// The state of openraft, once it has started.
     pub(crate) metrics: OnceLock<Metrics>,
     /// Signals that another member has reported other subscriptions than before.

@@ -15,6 +15,7 @@ use super::local_member::LocalMember;
 use super::probe::Contact;
 use super::route::{Lease, Route};
 use crate::base::lock::Lock as _;
+use crate::storage::types::EntryId;
 
 pub(crate) struct Network {
     own: Arc<LocalMember>,
@@ -65,6 +66,11 @@ impl Network {
     /// The last probe of an address, if it succeeded.
     pub(crate) fn contact(&self, address: &str) -> Option<Arc<Contact>> {
         self.routes.locked().get(address)?.report()?.ok()
+    }
+
+    /// The last entry of the member `node` at `address`, if its last probe succeeded.
+    pub(crate) fn last_entry(&self, address: &str, node: u64) -> Option<EntryId> {
+        self.contact(address).filter(|contact| contact.hello.node == node)?.hello.last_entry
     }
 
     /// The level that the member at `address` has reported last, even if it does not respond now.

@@ -57,6 +57,8 @@ pub(crate) struct Attempts {
 #[derive(Default)]
 struct World {
     conditions: Conditions,
+    /// Whether the usual delays are short and have no outliers.
+    is_steady: bool,
     attempts: Attempts,
     random: fastrand::Rng,
     /// Whether the next response to forwarded requests breaks its connection instead of arriving.
@@ -151,6 +153,11 @@ pub(crate) fn set_conditions(conditions: Conditions) {
     WORLD.with_borrow_mut(|world| world.conditions = conditions);
 }
 
+/// Makes the network and the disks so fast that a commit takes less than a millisecond.
+pub(crate) fn make_steady() {
+    WORLD.with_borrow_mut(|world| world.is_steady = true);
+}
+
 fn conditions() -> Conditions {
     WORLD.with_borrow(|world| world.conditions)
 }
@@ -238,6 +245,7 @@ pub(crate) fn random() -> u64 {
 /// longer.
 fn delay(added: Duration, usual_us: u64) -> Duration {
     let max_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
+    let max_us = if WORLD.with_borrow(|world| world.is_steady) { usual_us / 10 } else { max_us };
     added + Duration::from_micros(1 + random() % max_us)
 }
 

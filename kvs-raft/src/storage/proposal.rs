@@ -7,7 +7,8 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{Change, text};
+use kvs_engine::{Change, Operation, text};
+use kvs_protocol::channels::{LEAD_NOTE, RECEIPTS};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -26,6 +27,8 @@ pub(crate) struct Proposal {
     /// Replaces the text, if that has stayed in the log.
     #[serde(skip)]
     deferred: Option<Arc<Deferred>>,
+    #[serde(skip)]
+    is_urgent: bool,
 }
 
 /// The size of a proposal, and the function that reads the proposal.
@@ -82,13 +85,24 @@ impl Batch<Element> {
 impl Proposal {
     pub(crate) fn new(batch: Batch<Element>) -> Self {
         let text = to_raw_value(&batch).expect("keys, values and numbers can be written as JSON").into();
-        Self { text, decoded: Arc::new(Mutex::new(Some(batch))), deferred: None }
+        let is_urgent = batch.raw
+            || matches!(batch.operations.first(), Some(Element::Operation(Operation::Get { .. })))
+            || batch.messages.iter().any(|it| !it.channel.starts_with(RECEIPTS) && it.channel != LEAD_NOTE);
+        Self { text, decoded: Arc::new(Mutex::new(Some(batch))), deferred: None, is_urgent }
+    }
+
+    /// Whether this leader's followers need the entry at once, even without listeners:
+    /// * it moves slots;
+    /// * it reads the position, so a scan, a `WATCH`, a backup or the archiver waits for it;
+    /// * it has a message, which a later subscriber must not receive. An eviction has one too, and its evictor waits.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.is_urgent
     }
 
     /// A proposal of `bytes` bytes that takes no memory until it is applied. It can't be stored or sent.
     pub(super) fn deferred(bytes: usize, read: impl Fn() -> io::Result<Self> + Send + Sync + 'static) -> Self {
         let deferred = Some(Arc::new(Deferred { bytes, read: Box::new(read) }));
-        Self { text: RawValue::NULL.to_owned().into(), decoded: Arc::default(), deferred }
+        Self { text: RawValue::NULL.to_owned().into(), decoded: Arc::default(), deferred, is_urgent: false }
     }
 
     /// # Errors

@@ -10,11 +10,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 
 use futures::task::AtomicWaker;
 use kvs_engine::Kind;
+use kvs_engine::feed::Feed;
 
 /// Keys share the time of their last change by their hash. A collision only costs one needless try.
 const SLOTS: usize = 4096;
@@ -26,6 +27,7 @@ pub(crate) struct Waiters {
     tickets: AtomicU64,
     /// The number of waiters for streams. Without one, the changes of other keys take no lock.
     consumers: AtomicUsize,
+    feed: Weak<Feed>,
     hasher: RandomState,
     /// Taken under the feed's lock. No other lock is taken under it.
     state: Mutex<State>,
@@ -76,8 +78,13 @@ pub(crate) struct Waiter {
 }
 
 impl Waiters {
+    pub(super) fn new(feed: Option<&Arc<Feed>>) -> Self {
+        Self { feed: feed.map(Arc::downgrade).unwrap_or_default(), ..Self::default() }
+    }
+
     /// Call this before a command's first try.
     pub(crate) fn ticket(&self) -> Ticket {
+        self.feed.upgrade().inspect(|feed| feed.expect_client());
         Ticket(self.tickets.fetch_add(1, Ordering::SeqCst) + 1)
     }
 
@@ -242,6 +249,14 @@ mod tests {
         let [first, _, _, mut second, _, mut other] = all;
         drop(first);
         assert!(second.take_turn() && !other.take_turn());
+    }
+
+    #[test]
+    fn the_feed_expects_a_client_before_its_first_try() {
+        let (feed, (sender, expected)) = (Arc::<Feed>::default(), std::sync::mpsc::channel());
+        feed.when_client_is_expected(move || sender.send(()).unwrap());
+        Waiters::new(Some(&feed)).ticket();
+        assert_eq!(expected.try_recv(), Ok(()));
     }
 
     #[test]
