@@ -237,11 +237,12 @@ impl Node {
     /// Keeps [`Leadership`](crate::storage::leadership::Leadership) up to date, and sets the fatal error if openraft
     /// fails.
     pub(crate) async fn watch_leader(self: Arc<Self>) {
-        let mut metrics = self.raft.metrics();
+        // The full metrics change several times for each entry.
+        let (metrics, mut roles) = (self.raft.metrics(), self.raft.server_metrics());
         let (mut term, mut leader) = (metrics.borrow_watched().current_term, None);
         loop {
             let elected = {
-                let metrics = metrics.borrow_and_update();
+                let metrics = metrics.borrow_watched();
                 let is_new_term = std::mem::replace(&mut term, metrics.current_term) != term;
                 // The first term that a new member sees is not an election.
                 self.elections.fetch_add(u64::from(is_new_term && metrics.last_applied.is_some()), Ordering::Relaxed);
@@ -255,7 +256,7 @@ impl Node {
                 (leader == Some(metrics.id)).then_some(term)
             };
             self.frontend.leadership.record_election(elected);
-            if metrics.changed().await.is_err() {
+            if roles.changed().await.is_err() {
                 return self.frontend.leadership.record_election(None);
             }
         }

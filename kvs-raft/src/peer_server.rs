@@ -103,7 +103,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
             }
             Request::Append(request) => match check_append(&request, node) {
-                Ok(()) => start(append(request, Arc::clone(node))),
+                Ok(()) => start_here(append(request, Arc::clone(node))),
                 Err(cause) => refuse(cause),
             },
             Request::Vote(request) | Request::PreVote(request)
@@ -179,6 +179,15 @@ fn refuse(cause: String) -> Responses {
 fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> Responses {
     let task = spawn(async move { work.await.unwrap_or_else(|error| Response::Refused(error.to_string())) });
     once(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) }).boxed()
+}
+
+/// Like [`start`], without a task, for work that only waits for its response after its first step.
+fn start_here<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> Responses {
+    let mut work = Box::pin(work.map(|result| result.unwrap_or_else(|error| Response::Refused(error.to_string()))));
+    match tokio::task::unconstrained(&mut work).now_or_never() {
+        Some(response) => once(ready(response)).boxed(),
+        None => once(work).boxed(),
+    }
 }
 
 /// Responds to a `Hello` request, which has `lead` if it comes from a leader.

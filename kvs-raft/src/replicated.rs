@@ -121,7 +121,8 @@ impl ReplicatedStore {
             match start(&directory, &options, group, Timing { round_trip }, domain, shard).await {
                 Ok((node, listener)) => {
                     let _ = sender.send(Ok(Arc::clone(&node)));
-                    run(node, listener, read_program).await;
+                    // Each wake-up of the runtime's main future would cost a system call.
+                    drop(tokio::spawn(run(node, listener, read_program)).await);
                 }
                 Err(error) => drop(sender.send(Err(error))),
             }
