@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, Work, Writing};
+use kvs_engine::{Completion, Error, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX};

@@ -4,6 +4,7 @@ mod applications;
 mod changes;
 mod clients;
 mod clocks;
+mod costs;
 mod counting;
 mod disks;
 mod failovers;
