@@ -1,7 +1,7 @@
-// The load of the BullMQ figures of `make bench-server`: bullmq_rate.js PORT BACKLOG WARM_UP_JOBS.
+// The load of the BullMQ figures of `make bench-server`: bullmq_rate.js BACKLOG WARM_UP_JOBS AWAITED_REPLICAS PORT...
 //
-// Fills the queue, and prints "ready". Then each line "CONCURRENCY SECONDS" on standard input starts a measurement,
-// which prints its jobs per second and its number of jobs. Any error ends the process.
+// Fills the queue, and prints "ready". Then each line "CONCURRENCY SECONDS SERVERS" on standard input starts a
+// measurement, which prints its jobs per second and its number of jobs. Any error ends the process.
 //
 // Invariant: each completed job is replaced by a new one, so the backlog stays constant, and a job costs one `add` and
 // one run.
@@ -9,34 +9,48 @@
 
 const { createInterface } = require("node:readline");
 const { Queue, Worker } = require("bullmq");
+const Redis = require("ioredis");
 
 const KEPT_EVENTS = 10_000;
 const KEPT_JOBS = 1_000;
 const BULK_JOBS = 500;
 const data = { payload: "x".repeat(150) };
 
-const [port, backlog, warmUpJobs] = process.argv.slice(2).map(Number);
-const connection = { host: "127.0.0.1", port };
+const [backlog, warmUpJobs, awaitedReplicas, ...ports] = process.argv.slice(2).map(Number);
+const connections = ports.map((port) => ({ host: "127.0.0.1", port }));
 
 function fail(error) {
   console.error(error.message);
   process.exit(1);
 }
 
-const queue = new Queue("jobs", {
-  connection,
-  defaultJobOptions: { removeOnComplete: KEPT_JOBS },
-  streams: { events: { maxLen: KEPT_EVENTS } },
-}).on("error", fail);
+// Delays the reply of each script until WAIT has confirmed it. The scripts of one turn of the event loop share a WAIT.
+function waitAfterScripts() {
+  const send = Redis.prototype.sendCommand;
+  Redis.prototype.sendCommand = function (command, stream) {
+    const reply = send.call(this, command, stream);
+    if (stream || !command.name.startsWith("eval")) return reply;
+    this.nextWait ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+      this.nextWait = null;
+      return this.wait(awaitedReplicas, 0);
+    });
+    return Promise.all([reply, this.nextWait]).then(([result]) => result);
+  };
+}
+
+if (awaitedReplicas > 0) waitAfterScripts();
+const options = { defaultJobOptions: { removeOnComplete: KEPT_JOBS }, streams: { events: { maxLen: KEPT_EVENTS } } };
+const queues = connections.map((connection) => new Queue("jobs", { connection, ...options }).on("error", fail));
 
 async function fillBacklog() {
+  const [queue] = queues;
   for (let missing = backlog - (await queue.getWaitingCount()); missing > 0; missing -= BULK_JOBS) {
     await queue.addBulk(Array.from({ length: Math.min(missing, BULK_JOBS) }, () => ({ name: "job", data })));
   }
 }
 
 // Adds and runs jobs until `isOver(added jobs, seconds)`, and then until as many are completed as were added.
-async function run(concurrency, isOver) {
+async function run(queue, connection, concurrency, isOver) {
   const worker = new Worker("jobs", async () => {}, { connection, concurrency, autorun: false });
   worker.on("error", fail).on("failed", (_, error) => fail(error));
   await worker.waitUntilReady();
@@ -47,11 +61,11 @@ async function run(concurrency, isOver) {
     added += 1;
     queue.add("job", data).catch(fail);
   };
-  const rate = await new Promise((resolve) => {
+  const took = await new Promise((resolve) => {
     worker.on("completed", () => {
       completed += 1;
       if (!isOver(added, seconds())) add();
-      else if (completed === added) resolve(completed / seconds());
+      else if (completed === added) resolve(seconds());
     });
     worker.run().catch(fail);
     while (added < concurrency) add();
@@ -59,18 +73,25 @@ async function run(concurrency, isOver) {
   // With a backlog, the worker completes a few more jobs while it closes.
   await worker.close();
   await fillBacklog();
-  return [rate, completed];
+  return [completed, took];
 }
 
 async function main() {
   await fillBacklog();
-  await run(50, (added) => added >= warmUpJobs);
+  await run(queues[0], connections[0], 50, (added) => added >= warmUpJobs);
   console.log("ready");
   for await (const line of createInterface(process.stdin)) {
-    const [concurrency, duration] = line.split(" ").map(Number);
-    console.log((await run(concurrency, (_, seconds) => seconds >= duration)).join(" "));
+    const [concurrency, duration, servers] = line.split(" ").map(Number);
+    const isOver = (_, seconds) => seconds >= duration / servers;
+    let [jobs, seconds] = [0, 0];
+    // As behind a Service, the producer and the worker each spend an equal time on every server.
+    for (let turn = 0; turn < servers; turn += 1) {
+      const [completed, took] = await run(queues[turn], connections[(turn + 1) % servers], concurrency, isOver);
+      [jobs, seconds] = [jobs + completed, seconds + took];
+    }
+    console.log(`${jobs / seconds} ${jobs}`);
   }
-  await queue.close();
+  await Promise.all(queues.map((queue) => queue.close()));
 }
 
 main().catch(fail);

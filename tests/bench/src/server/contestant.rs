@@ -18,12 +18,15 @@ pub enum Contestant {
     RedisEverysec,
     /// Valkey, `appendfsync always`.
     Valkey,
+    /// The same, with clients that send `WAIT 1 0` after their writes.
+    ValkeyWait,
     /// Kvrocks, `rocksdb.write_options.sync yes`.
     Kvrocks,
 }
 
 impl Contestant {
-    pub const ALL: [Self; 5] = [Self::Ours, Self::Redis, Self::RedisEverysec, Self::Valkey, Self::Kvrocks];
+    pub const ALL: [Self; 6] =
+        [Self::Ours, Self::Redis, Self::RedisEverysec, Self::Valkey, Self::ValkeyWait, Self::Kvrocks];
     /// The servers whose acknowledged writes survive a power loss.
     pub const DURABLE: [Self; 4] = [Self::Ours, Self::Redis, Self::Valkey, Self::Kvrocks];
 
@@ -33,6 +36,7 @@ impl Contestant {
             Self::Redis => "redis",
             Self::RedisEverysec => "redis-everysec",
             Self::Valkey => "valkey",
+            Self::ValkeyWait => "valkey-wait",
             Self::Kvrocks => "kvrocks",
         }
     }
@@ -46,7 +50,7 @@ impl Contestant {
     pub const fn ping(self) -> (Wire, &'static [u8]) {
         match self {
             Self::Ours => (Wire::JsonLines, b"{\"ping\":{}}\n"),
-            Self::Redis | Self::RedisEverysec | Self::Valkey | Self::Kvrocks => (Wire::Resp, b"*1\r\n$4\r\nPING\r\n"),
+            _ => (Wire::Resp, b"*1\r\n$4\r\nPING\r\n"),
         }
     }
 }
@@ -76,7 +80,7 @@ impl Programs {
         match contestant {
             Contestant::Ours => &self.server,
             Contestant::Redis | Contestant::RedisEverysec => &self.redis,
-            Contestant::Valkey => &self.valkey,
+            Contestant::Valkey | Contestant::ValkeyWait => &self.valkey,
             Contestant::Kvrocks => &self.kvrocks,
         }
     }

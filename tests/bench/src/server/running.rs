@@ -113,7 +113,9 @@ impl Running {
     pub fn logged_bytes(&self) -> Result<u64> {
         match self.contestant {
             Contestant::Ours => Ok(ask::metric(self.admin, "kvs_wal_written_bytes_total")? as u64),
-            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => file_bytes(&self.directory, "aof"),
+            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey | Contestant::ValkeyWait => {
+                file_bytes(&self.directory, "aof")
+            }
             // Kvrocks keeps old logs in a subdirectory for hours.
             Contestant::Kvrocks => file_bytes(&self.directory.join("db"), "log"),
         }
@@ -129,7 +131,7 @@ impl Running {
     pub fn wait_for_compaction(&self) -> Result<()> {
         match self.contestant {
             Contestant::Ours | Contestant::Kvrocks => self.wait_until_idle(),
-            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => Ok(()),
+            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey | Contestant::ValkeyWait => Ok(()),
         }
     }
 
@@ -225,7 +227,7 @@ fn launch(
             command.args(["--addr", &addr.to_string(), "--admin-addr", &admin.to_string(), "--log-level", "warn"]);
             command.arg("--data-dir").arg(directory.join("data"));
         }
-        Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => {
+        Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey | Contestant::ValkeyWait => {
             let sync = if contestant == Contestant::RedisEverysec { "everysec" } else { "always" };
             command.args([
                 "--port",

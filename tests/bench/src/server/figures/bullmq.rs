@@ -38,13 +38,18 @@ impl BullMq {
         Self { has_backlog, is_replicated, started: RefCell::new(BTreeMap::new()) }
     }
 
+    /// The suffixes of the rows, each with the number of servers that the clients connect to.
+    const fn placements(&self) -> &'static [(&'static str, usize)] {
+        if self.is_replicated { &[("", 1), ("-spread", 3)] } else { &[("", 1)] }
+    }
+
     fn start(&self, bench: &Bench, contestant: Contestant) -> Result<(Client, Running)> {
         let server = match self.is_replicated {
             true => group::start(bench, contestant, &self.name())?,
             false => bench.fresh(contestant, &self.name(), Options::default())?,
         };
         let backlog = if self.has_backlog { bench.scale.count(BACKLOG_JOBS) } else { 0 };
-        let client = Client::start(server.addr.port(), backlog, bench.scale.count(WARM_UP_JOBS))?;
+        let client = Client::start(&server, backlog, bench.scale.count(WARM_UP_JOBS))?;
         server.wait_for_compaction()?;
         Ok((client, server))
     }
@@ -58,7 +63,9 @@ impl Figure for BullMq {
 
     fn contestants(&self) -> Vec<&'static str> {
         // Kvrocks 2.14 rejects `XADD MAXLEN ~`, which BullMQ sends for each job.
-        names(&[Contestant::Ours, Contestant::Redis, Contestant::Valkey])
+        let mut all = vec![Contestant::Ours, Contestant::Redis, Contestant::Valkey];
+        all.extend(self.is_replicated.then_some(Contestant::ValkeyWait));
+        names(&all)
     }
 
     fn rounds(&self) -> usize {
@@ -74,9 +81,16 @@ impl Figure for BullMq {
         };
         let mut all = Metrics::new();
         for concurrency in CONCURRENCIES {
-            let prefix = format!("{concurrency}.");
-            let rate = with_cost_and_bytes(server, &prefix, &mut all, || client.measure(concurrency, seconds))?;
-            all.insert(format!("{prefix}rate"), rate);
+            let mut measured = Metrics::new();
+            for (suffix, servers) in self.placements() {
+                // Replicas take no writes, so a peer's one measurement serves both placements.
+                if *servers == 1 || contestant == Contestant::Ours {
+                    let measure = || client.measure(concurrency, seconds, *servers);
+                    let rate = with_cost_and_bytes(server, "", &mut measured, measure)?;
+                    measured.insert("rate".to_owned(), rate);
+                }
+                all.extend(measured.iter().map(|(name, value)| (format!("{concurrency}{suffix}.{name}"), *value)));
+            }
         }
         Ok(all)
     }
@@ -87,14 +101,15 @@ impl Figure for BullMq {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let of_concurrency = |concurrency| {
-            let name = format!("{}-{concurrency}", self.name());
+        let of_part = |part: String| {
+            let name = format!("{}-{part}", self.name());
             let rate = Row::new(&name, "jobs/s", "rate", Better::Higher);
             let cpu = Row::new(&format!("{name}-cpu"), "µs/job", "cpu_us", Better::Lower);
             let bytes = byte_rows(&name, "KB/job").into_iter().filter(|_| !self.is_replicated);
-            [rate, cpu].into_iter().chain(bytes).map(move |row| row.of_part(&format!("{concurrency}.")))
+            [rate, cpu].into_iter().chain(bytes).map(move |row| row.of_part(&format!("{part}.")))
         };
-        CONCURRENCIES.into_iter().flat_map(of_concurrency).collect()
+        let parts = self.placements().iter().flat_map(|(suffix, _)| CONCURRENCIES.map(|it| format!("{it}{suffix}")));
+        parts.flat_map(of_part).collect()
     }
 }
 
@@ -107,10 +122,13 @@ struct Client {
 
 impl Client {
     /// Returns when the queue is filled.
-    fn start(port: u16, backlog: u64, warm_up_jobs: u64) -> Result<Self> {
+    fn start(server: &Running, backlog: u64, warm_up_jobs: u64) -> Result<Self> {
+        let awaited_replicas = u64::from(server.contestant == Contestant::ValkeyWait);
+        let writable = server.followers.iter().filter(|it| it.contestant == Contestant::Ours);
         let mut child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "node", SCRIPT])
-            .args([port.into(), backlog, warm_up_jobs].map(|number| number.to_string()))
+            .args([backlog, warm_up_jobs, awaited_replicas].map(|number| number.to_string()))
+            .args(std::iter::once(server).chain(writable).map(|it| it.addr.port().to_string()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
@@ -121,8 +139,8 @@ impl Client {
     }
 
     /// Returns the jobs per second and the number of jobs.
-    fn measure(&mut self, concurrency: u64, seconds: f64) -> Result<(f64, u64)> {
-        writeln!(self.input, "{concurrency} {seconds}")?;
+    fn measure(&mut self, concurrency: u64, seconds: f64, servers: usize) -> Result<(f64, u64)> {
+        writeln!(self.input, "{concurrency} {seconds} {servers}")?;
         let line = self.read_line()?;
         let (rate, jobs) = line.trim().split_once(' ').ok_or_else(|| format!("unexpected output of BullMQ: {line}"))?;
         Ok((rate.parse()?, jobs.parse()?))

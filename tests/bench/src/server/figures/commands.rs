@@ -17,6 +17,9 @@ const LIMITER: &str =
 const KEY: &str = "key:__rand_int__";
 /// The number of elements in a large collection.
 const ELEMENTS: u64 = 100_000;
+/// The requests that age a large collection before it is measured. The server begins to retire its journal after about
+/// 80,000, and logs more from then on.
+const AGING_REQUESTS: u64 = 100_000;
 /// Primes that don't divide [`ELEMENTS`], one for each word of an element. Their multiples visit each number once, in
 /// a scattered order.
 const STRIDES: [u64; 2] = [61_813, 41_413];
@@ -59,7 +62,6 @@ impl Commands {
 
     /// The figures that leave expiry times or collections behind. They run last on the shared servers.
     pub fn of_other_keys() -> Vec<Self> {
-        // A journal reaches its full size after about 80,000 requests, or 50,000 of one client.
         let large = |name, commands| Self { range: Some(ELEMENTS), fills: true, ..Self::new(name, 200_000, commands) };
         let alone = |name, commands| Self { clients: 1, requests: 40_000, ..large(name, commands) };
         let queue: &[&[&str]] = &[&["lpush", "list:__rand_int__", VALUE], &["rpop", "list:__rand_int__"]];
@@ -121,6 +123,15 @@ impl Figure for Commands {
         };
         if self.fills && round == 0 {
             self.fill(server, range)?;
+            if server.contestant == Contestant::Ours && self.commands[0][0] != "lpush" {
+                let (command, requests) = (self.commands[0], scale.count(AGING_REQUESTS));
+                redis_benchmark::seconds(
+                    &program,
+                    server.addr,
+                    Run { command, clients: 1, pipeline: 32, requests, range },
+                )?;
+                server.wait_for_compaction()?;
+            }
         }
         let (each, mut measured) = (scale.requests(self.requests_for(server.contestant)), Metrics::new());
         let requests = each * self.commands.len() as u64;
