@@ -21,6 +21,9 @@ use crate::scope::Scope;
 use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
 
+/// The field of `CLIENT LIST` that Redis does not have.
+pub(crate) const TOKEN_NAME: &str = "token-name";
+
 /// The open connections, and the commands of all connections.
 #[derive(Debug, Default)]
 pub struct Clients {
@@ -43,6 +46,7 @@ pub struct Client {
     addresses: Option<(SocketAddr, SocketAddr)>,
     began: Instant,
     names: Mutex<Names>,
+    token_name: Mutex<Option<Arc<str>>>,
     is_resp3: AtomicBool,
     scope: AtomicU32,
     /// Copies of the session's state, for `CLIENT LIST`. `queued` is -1 outside of a transaction.
@@ -100,6 +104,7 @@ impl Clients {
             addresses,
             began: Instant::now(),
             names: Mutex::default(),
+            token_name: Mutex::default(),
             is_resp3: AtomicBool::new(false),
             scope: Scope::ALL.to_bits().into(),
             database: 0.into(),
@@ -158,6 +163,12 @@ impl Client {
     /// The name of the connection; empty if the client has not sent one.
     pub fn name(&self) -> String {
         self.names().connection.escape_ascii().to_string()
+    }
+
+    /// Records the name of the client's token, for `CLIENT LIST`.
+    #[doc(hidden)]
+    pub fn set_token_name(&self, name: Option<Arc<str>>) {
+        *self.token_name.lock().unwrap_or_else(PoisonError::into_inner) = name;
     }
 
     /// The name of the client's library; empty if the client has not sent one.
@@ -316,7 +327,7 @@ impl Client {
         let flags: String = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
         let command = self.all.statistics.name_of(CommandId(self.last_command.load(Relaxed)));
         let Names { connection, library, library_version } = &*self.names();
-        vec![
+        let mut fields = vec![
             ("id", self.number.to_string()),
             ("addr", addr.unwrap_or_default()),
             ("laddr", laddr.unwrap_or_default()),
@@ -347,7 +358,10 @@ impl Client {
             ("resp", self.version().number().to_string()),
             ("lib-name", library.escape_ascii().to_string()),
             ("lib-ver", library_version.escape_ascii().to_string()),
-        ]
+        ];
+        let token_name = self.token_name.lock().unwrap_or_else(PoisonError::into_inner);
+        fields.extend(token_name.as_deref().map(|name| (TOKEN_NAME, name.to_owned())));
+        fields
     }
 }
 

@@ -145,6 +145,18 @@ impl Command {
         Self::new(self.row, self.database, &words.iter().map(Vec::as_slice).collect::<Vec<_>>())
     }
 
+    /// Makes `EVAL`, `EVALSHA` and `FCALL` their forms with `_RO`. The first word changes too, because a leader finds
+    /// the row by it.
+    pub(crate) fn make_script_read_only(&mut self) {
+        let row = match self.row.name {
+            "eval" => const { table::named("eval_ro") },
+            "evalsha" => const { table::named("evalsha_ro") },
+            "fcall" => const { table::named("fcall_ro") },
+            _ => return,
+        };
+        *self = Self::new(row, self.database, &[&[row.name.as_bytes()], &self.words()[1..]].concat());
+    }
+
     /// For `PUBLISH` and `SPUBLISH`: the number of subscriptions that match the channel.
     #[must_use]
     pub fn receivers(&self, channels: &Channels) -> Option<usize> {
@@ -280,8 +292,9 @@ fn scope_of(row: &Row, database: u8, words: &[&[u8]]) -> Scope {
             targets.fold(own, |scope, pair| scope.and(named(pair[1])))
         }
         "flushdb" => own.and(Scope::FLUSH),
-        "flushall" | "script|flush" => Scope::ALL,
-        "client|kill" | "function|load" | "function|delete" | "function|flush" | "function|restore" => Scope::DATABASES,
+        "flushall" | "script|flush" | "function|flush" => Scope::ALL,
+        "function|restore" if words.get(3).is_some_and(|policy| policy.eq_ignore_ascii_case(b"flush")) => Scope::ALL,
+        "client|kill" | "function|load" | "function|delete" | "function|restore" => Scope::DATABASES,
         // Such a message would pass for a notification.
         "publish" if words[1].starts_with(b"__keyspace@") || words[1].starts_with(b"__keyevent@") => Scope::DATABASES,
         _ if row.keys != NO_KEY || row.pace == Pace::AllKeys => own,

@@ -80,6 +80,11 @@ pub trait Host {
     fn slow_requests_with_clients(&self) -> Vec<(SlowEntry, [String; 2])> {
         self.slow_requests().into_iter().map(|entry| (entry, Default::default())).collect()
     }
+    /// The name of the token that has sent an entry of the slow log.
+    #[doc(hidden)]
+    fn token_name_of_slow_request(&self, _number: u64) -> Option<Arc<str>> {
+        None
+    }
     /// Empties the slow log.
     fn clear_slow_requests(&self);
     /// Whether a write is on a disk when it is acknowledged.

@@ -129,7 +129,7 @@ fn split_header(source: &[u8]) -> Result<(String, &[u8])> {
     let message = match header.split_ascii_whitespace().collect::<Vec<_>>()[..] {
         [engine, ..] if !engine.eq_ignore_ascii_case("lua") => format!("Engine '{engine}' not found"),
         [] | [_] => "Library name was not given".to_owned(),
-        [_, option] if let Some(name) = option.strip_prefix("name=") => match is_name(name) {
+        [_, option] if let Some(name) = name_in(option) => match is_name(name) {
             true => return Ok((name.to_owned(), code)),
             false => "Library names can only contain letters, numbers, or underscores(_) and must be at least one \
                       character long"
@@ -138,6 +138,16 @@ fn split_header(source: &[u8]) -> Result<(String, &[u8])> {
         [.., option] => format!("Invalid metadata value given: {option}"),
     };
     Err(Failure::invalid(message))
+}
+
+/// The value of the option `name`, without its quotes.
+fn name_in(option: &str) -> Option<&str> {
+    let (_, name) = unquoted(option).split_once('=').filter(|(option, _)| option.eq_ignore_ascii_case("name"))?;
+    Some(unquoted(name))
+}
+
+fn unquoted(word: &str) -> &str {
+    ['"', '\''].into_iter().find_map(|quote| word.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(word)
 }
 
 /// Reads the name, the description and the flags of a function from the result of its library's script.

@@ -82,6 +82,8 @@ pub(crate) struct Session {
     /// The digest of the token that the client sent. The lock is held while the role is computed, so that a concurrent
     /// `auth` can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
+    /// See [`token_name`](Self::token_name).
+    name: Mutex<Option<Arc<str>>>,
     /// The client's [packed](Grant::pack) rights. They are valid while the field `decided` equals
     /// [`Access::generation`].
     grant: AtomicU32,
@@ -93,7 +95,9 @@ pub(crate) struct Session {
 impl Session {
     /// Creates the session of a client. `certificate_names` is `None` if the client has no certificate.
     pub(crate) fn new(access: Arc<Access>, certificate_names: Option<Vec<String>>) -> Arc<Self> {
+        let name = certificate_names.as_ref().and_then(|names| access.credentials().name_of_certificate(names));
         Arc::new(Self {
+            name: Mutex::new(name),
             access,
             certificate_names,
             token: Mutex::default(),
@@ -101,6 +105,17 @@ impl Session {
             decided: AtomicU64::new(0),
             failed: AtomicU32::new(0),
         })
+    }
+
+    /// The name that the client's token had when the client sent it. Without a token, the name of its certificate's entry.
+    pub(crate) fn token_name(&self) -> Option<Arc<str>> {
+        self.name.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Whether the client has the role `read`.
+    #[inline]
+    pub(crate) fn only_reads(&self) -> bool {
+        self.access.is_required && self.grant().is_some_and(|grant| grant.role == Role::Read)
     }
 
     /// Whether the client has this role and this scope now.
@@ -171,6 +186,8 @@ impl Session {
         }
         let digest = digest(token.as_bytes());
         if self.access.credentials().of_token(&digest).is_some() {
+            *self.name.lock().unwrap_or_else(PoisonError::into_inner) =
+                self.access.credentials().name_of_token(&digest);
             let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);

@@ -78,7 +78,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(crate) fn new(transport: Transport<S>, client: Arc<Client>, responses: Arc<ResponseQueue>) -> Self {
         let now = clock::now();
         let address = transport.socket().and_then(|socket| socket.peer_addr().ok()).map(canonical);
-        responses.set_peer(Peer { connection: client.number, address, name: String::new() });
+        responses.set_peer(Peer { connection: client.number, address, ..Peer::default() });
         client.responses.get_or_init(|| Arc::downgrade(&responses));
         Self {
             transport,

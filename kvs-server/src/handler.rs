@@ -266,7 +266,10 @@ impl Handler {
 
     /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the
     /// store. `responses` gets the reply at once, or when the write is durable.
-    pub(crate) fn handle(&self, request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
+    pub(crate) fn handle(&self, mut request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
+        if session.only_reads() {
+            request.make_scripts_read_only();
+        }
         let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
         if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
             if matches!(request, Request::Transaction(_)) {
@@ -318,9 +321,11 @@ impl Handler {
                 direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values).map(Answer::Page))
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
-            Verb::Clear { prefix } => {
-                direct(self.all_keys.remove(database, prefix, &|_| true, &responses.peer()).map(|_| Answer::Null))
-            }
+            Verb::Clear { prefix } => direct(
+                self.all_keys
+                    .remove(database, prefix, &|_| true, &responses.peer(session.token_name()))
+                    .map(|_| Answer::Null),
+            ),
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
             verb => return self.prepare_operation(verb, way, number, responses),

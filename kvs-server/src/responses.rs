@@ -125,9 +125,9 @@ impl ResponseQueue {
     }
 
     /// The client, for a log.
-    pub(crate) fn peer(&self) -> Peer {
+    pub(crate) fn peer(&self, token_name: Option<Arc<str>>) -> Peer {
         let name = self.resp_client.get().map(|client| client.name()).unwrap_or_default();
-        Peer { name, ..self.peer.get().cloned().unwrap_or_default() }
+        Peer { name, token_name, ..self.peer.get().cloned().unwrap_or_default() }
     }
 
     /// A waker that calls [`wake`](Self::wake).

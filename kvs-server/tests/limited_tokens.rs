@@ -1,9 +1,10 @@
-//! A token that is limited to databases, or that may not flush, keeps its limits on every path to the data.
+//! A token that is limited to databases, or that may not flush, keeps its limits on every path to the data. The
+//! logs have its name.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use tempfile::{TempDir, tempdir};
 
-use crate::support::{Process, Wire, code_of};
+use crate::support::{Process, Wire, code_of, has_line_with, until};
 use kvs_testing::resp::{Client, Reply, bulk, error, is_error, ok};
 
 const ADMIN: &str = "token-of-the-administrator";
@@ -11,6 +12,10 @@ const ADMIN: &str = "token-of-the-administrator";
 const SHOP: &str = "token-of-the-web-shop";
 /// The token for database 1, with flushes.
 const CACHE: &str = "token-of-the-page-cache";
+/// The token with the role `read`.
+const SCALER: &str = "token-of-the-autoscaler";
+/// The token for all databases, without flushes. By mistake, it is also its own name.
+const DEPLOY: &str = "token-of-the-deployment";
 
 /// A server with the key `secret` in database 0.
 fn start() -> (Process, TempDir) {
@@ -18,10 +23,12 @@ fn start() -> (Process, TempDir) {
     let tokens = format!(
         "tokens:\n- {{name: admin, role: write, token: {ADMIN}}}\n\
          - {{name: shop, role: write, token: {SHOP}, databases: [1, 2], flush: false}}\n\
+         - {{name: the scaler, role: read, token: {SCALER}}}\n\
+         - {{name: {DEPLOY}, role: write, token: {DEPLOY}, flush: false}}\n\
          - {{name: cache, role: write, token: {CACHE}, databases: [1]}}\n"
     );
     std::fs::write(here.path().join("tokens"), tokens).unwrap();
-    let server = Process::start(here.path(), &["--data-dir", "data", "--auth-tokens", "tokens"]);
+    let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-slow-request-ms", "1"]);
     assert_eq!(connect(&server, ADMIN, 0).run("SET secret hidden"), ok());
     (server, here)
 }
@@ -83,7 +90,7 @@ fn functions_invalidations_and_unblocking_stay_in_the_databases_of_the_token() {
     admin.send("BLPOP jobs 0\r\n");
     let is_waiting =
         |info| matches!(info, Reply::Bulk(text) if String::from_utf8_lossy(&text).contains("blocked_clients:1"));
-    crate::support::until("the client waits", || is_waiting(shop.run("INFO clients")).then_some(()));
+    until("the client waits", || is_waiting(shop.run("INFO clients")).then_some(()));
     let unblock = format!("CLIENT UNBLOCK {id}");
     assert_eq!([shop.run(&unblock), connect(&server, ADMIN, 0).run(&unblock)], [0, 1].map(Reply::Number));
 }
@@ -141,4 +148,80 @@ fn a_limited_token_can_not_close_other_connections() {
     let mut admin = connect(&server, ADMIN, 0);
     assert!(is_error(&connect(&server, SHOP, 1).run("CLIENT KILL TYPE normal"), "NOPERM"));
     assert_eq!(admin.run("GET secret"), bulk("hidden"));
+}
+
+#[test]
+fn a_narrower_token_applies_to_the_next_invalidation() {
+    let (server, _here) = start();
+    let (mut admin, mut client) = (connect(&server, ADMIN, 0), connect(&server, ADMIN, 1));
+    client.run("HELLO 3");
+    assert_eq!([client.run("CLIENT TRACKING ON BCAST"), client.ask(&["AUTH", SHOP])], [ok(), ok()]);
+    assert_eq!(["SET secret new", "SELECT 1", "SET cart 1"].map(|line| admin.run(line)), [ok(), ok(), ok()]);
+    assert_eq!(Reply::from(client.frame().unwrap().items.remove(1)), Reply::Array(vec![bulk("cart")]));
+}
+
+#[test]
+fn a_token_without_flushes_loads_functions_but_can_not_remove_them_all() {
+    let (server, _here) = start();
+    let mut client = connect(&server, DEPLOY, 0);
+    for option in ["name=\"one\"", "NAME=one", "'name=one'"] {
+        let library = format!("#!lua {option}\nredis.register_function('one', function() return 1 end)");
+        assert_eq!(client.ask(&["FUNCTION", "LOAD", "REPLACE", &library]), bulk("one"));
+    }
+    assert_refused(&mut client, "FUNCTION FLUSH");
+    assert_refused(&mut client, "FUNCTION RESTORE payload FLUSH");
+    assert_eq!([client.run("FCALL one 0"), client.run("FUNCTION DELETE one")], [Reply::Number(1), ok()]);
+}
+
+#[test]
+fn a_reader_runs_the_scripts_that_only_read() {
+    let (server, _here) = start();
+    let (mut admin, mut reader) = (connect(&server, ADMIN, 0), connect(&server, SCALER, 0));
+    let library = "#!lua name=any\nlocal function run(_, args) return redis.call(unpack(args)) end \
+        redis.register_function('write', run) \
+        redis.register_function{function_name='read', callback=run, flags={'no-writes'}}";
+    assert_eq!(admin.ask(&["FUNCTION", "LOAD", library]), bulk("any"));
+    let script = "return(redis.call(unpack(ARGV)))";
+    let digest = text(reader.ask(&["SCRIPT", "LOAD", script]));
+    for call in [format!("EVAL {script}"), format!("EVALSHA {digest}"), "FCALL read".to_owned()] {
+        assert_eq!(reader.run(&format!("{call} 0 GET secret")), bulk("hidden"));
+        for write in ["DEL secret", "PUBLISH news x", "SCRIPT FLUSH", "FLUSHALL"] {
+            assert!(error(&reader.run(&format!("{call} 0 {write}"))).is_some(), "{call}: {write}");
+        }
+        let [.., replies] = ["MULTI", &format!("{call} 0 DEL secret"), &format!("{call} 0 EXISTS secret"), "EXEC"]
+            .map(|it| reader.run(it));
+        assert!(matches!(replies, Reply::Array(both) if matches!(both[..], [Reply::Error(_), Reply::Number(1)])));
+    }
+    assert!(error(&reader.run("FCALL write 0 DEL secret")).is_some());
+    assert!(is_error(&Client::connect(server.addr).run("EVAL return(1) 0"), "NOAUTH"));
+    assert_eq!(admin.run("GET secret"), bulk("hidden"));
+}
+
+fn text(reply: Reply) -> String {
+    match reply {
+        Reply::Bulk(bytes) => String::from_utf8(bytes).unwrap(),
+        Reply::Array(items) => items.into_iter().map(text).collect::<Vec<_>>().join(" "),
+        other => format!("{other:?}"),
+    }
+}
+
+#[test]
+fn flushes_slow_requests_and_connections_name_their_token_but_not_its_secret() {
+    let (server, _here) = start();
+    let [mut admin, mut scaler, _deploy] = [ADMIN, SCALER, DEPLOY].map(|token| connect(&server, token, 0));
+    scaler.ask(&["EVAL", "local sum = 0 for i = 1, 2e6 do sum = sum + i end", "0"]);
+    let is_named = |entries: &String| entries.contains("eval token-name=the_scaler");
+    let slow = until("the script is in the slow log", || Some(text(admin.run("SLOWLOG GET -1"))).filter(is_named));
+    let mut wire = Wire::connect(server.addr);
+    wire.ask(&format!(r#"{{"auth":{{"token":"{CACHE}"}}}}"#));
+    assert!(wire.ask(r#"{"info":{"section":"slowlog"}}"#).contains(r#""tokenName":"the_scaler""#));
+
+    let list = text(admin.run("CLIENT LIST"));
+    assert!(list.contains(" token-name=admin\n") && list.contains(" token-name=the_scaler\n"), "{list}");
+    assert!(!text(admin.run("CLIENT INFO")).contains("token-name"));
+    assert_eq!([admin.run("CLIENT KILL TOKEN-NAME the_scaler"), admin.run("FLUSHALL")], [Reply::Number(1), ok()]);
+    wire.ask(r#"{"clear":{},"db":1}"#);
+    let log = server.stop();
+    assert!(["admin", "cache"].iter().all(|name| has_line_with(&log, &["flushes", "token_name", name])), "{log}");
+    assert!(![slow, list, log].concat().contains("token-of-the"));
 }

@@ -95,6 +95,16 @@ impl Request {
         }
     }
 
+    /// Lets a client with the role `read` run the request's scripts, which then fail at their first write.
+    #[doc(hidden)]
+    pub fn make_scripts_read_only(&mut self) {
+        match self {
+            Self::Command(command) => command.make_script_read_only(),
+            Self::Transaction(commands) => commands.iter_mut().for_each(Command::make_script_read_only),
+            _ => {}
+        }
+    }
+
     /// What the client's token must permit, besides the role.
     #[must_use]
     pub fn scope(&self) -> Scope {

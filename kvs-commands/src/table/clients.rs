@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::tracking;
 use crate::args::{Args, integer, lower, quoted};
-use crate::clients::Client;
+use crate::clients::{Client, TOKEN_NAME};
 use crate::host::Host;
 use crate::limits::MAX_NAME_BYTES;
 use crate::row::{Control, INSPECT, MANAGE, OPEN, Row, host_row, parent_row};
@@ -86,20 +86,22 @@ fn set_info(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `CLIENT INFO`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
-    Ok(Value::bytes(describe(host.client(), Some(args.command))))
+    // go-redis refuses a reply with an unknown field.
+    let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME);
+    Ok(Value::bytes(describe(fields.collect(), Some(args.command))))
 }
 
 /// `CLIENT LIST [filter ...]`.
 fn list(host: &dyn Host, args: Args) -> Result<Value> {
     let own = |client: &Client| (client.number == host.client().number).then_some(args.command);
     let clients = matching(host.client(), &filters(host.client(), args.clone(), false)?);
-    Ok(Value::bytes(clients.iter().map(|client| describe(client, own(client))).collect::<String>()))
+    Ok(Value::bytes(clients.iter().map(|client| describe(client.fields(), own(client))).collect::<String>()))
 }
 
 /// The line of a client. `running` replaces the last command, which may be a later one of a pipeline.
-fn describe(client: &Client, running: Option<&str>) -> String {
+fn describe(fields: Vec<(&str, String)>, running: Option<&str>) -> String {
     let field = |(name, text): (&str, String)| format!("{name}={}", running.filter(|_| name == "cmd").unwrap_or(&text));
-    client.fields().into_iter().map(field).collect::<Vec<_>>().join(" ") + "\n"
+    fields.into_iter().map(field).collect::<Vec<_>>().join(" ") + "\n"
 }
 
 /// `CLIENT KILL address` and `CLIENT KILL filter [filter ...]`.
@@ -160,8 +162,9 @@ fn filters(own: &Client, mut args: Args, mut skips_own: bool) -> Result<Vec<Filt
                 continue;
             }
             name => {
-                let field =
-                    ["addr", "laddr", "user", "name", "db", "lib-name", "lib-ver"].into_iter().find(|it| *it == name);
+                let field = ["addr", "laddr", "user", "name", "db", "lib-name", "lib-ver", TOKEN_NAME]
+                    .into_iter()
+                    .find(|it| *it == name);
                 equal(field.ok_or_else(Failure::syntax)?, value)
             }
         });

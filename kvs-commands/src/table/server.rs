@@ -110,7 +110,10 @@ fn slow_requests(host: &dyn Host, mut args: Args) -> Result<Value> {
     let count = count.ok_or_else(|| Failure::invalid("count should be greater than or equal to -1"))?;
     args.end()?;
     let entry = |(SlowEntry { number, at_s, took_us, operation }, [address, name]): (_, [String; 2])| {
-        let texts = [Value::strings(operation.split('|')), Value::bytes(address), Value::bytes(name)];
+        // Client libraries expect six fields, so the name of the token takes the place of the arguments.
+        let token = host.token_name_of_slow_request(number).map(|name| format!("token-name={name}"));
+        let texts =
+            [Value::strings(operation.split('|').chain(token.as_deref())), Value::bytes(address), Value::bytes(name)];
         Value::Array([number, at_s, took_us].map(Value::count).into_iter().chain(texts).collect())
     };
     Ok(Value::Array(

@@ -7,6 +7,7 @@
 
 use std::collections::HashSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use kvs_commands::Scope;
 use kvs_protocol::backup_record::is_sha256;
@@ -29,17 +30,22 @@ const MAX_ENTRIES: usize = 1024;
 const MAX_TOKEN_BYTES: usize = 1024;
 /// Minimum recommended length of a token, in bytes. Shorter tokens can be guessed.
 const GOOD_TOKEN_BYTES: usize = 16;
+/// The logs show at most this many characters of the name of an entry.
+const MAX_NAME_CHARS: usize = 128;
 /// Describes the format of an entry. Error messages include this text.
 const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and `token` or `sha256`, an entry of \
     `certificates` has `name`, `role` and `dns` or `uri`; both may have `databases` (a list of numbers) and `flush: false`";
+
+/// The name of an entry, as the logs show it.
+type Name = Option<Arc<str>>;
 
 /// The tokens and certificates that the server accepts, each with its rights.
 #[derive(Default)]
 pub(crate) struct Credentials {
     /// The digests of the tokens, in the order of the file.
-    tokens: Vec<(Digest, Grant)>,
+    tokens: Vec<(Digest, Grant, Name)>,
     /// DNS names and URIs of certificates.
-    certificates: Vec<(String, Grant)>,
+    certificates: Vec<(String, Grant, Name)>,
     /// The rights of every client certificate that the CA has signed. It is set only if no token file is configured.
     any_certificate: Option<Grant>,
     /// The number of tokens that are short enough to be guessed.
@@ -152,7 +158,7 @@ impl Credentials {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
-            credentials.add_token(Some(word), None, Grant::ALL)?;
+            credentials.add_token(Some(word), None, Grant::ALL, "")?;
             return Ok(credentials);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| {
@@ -164,24 +170,34 @@ impl Credentials {
         }
         let mut names = HashSet::new();
         for (number, TokenEntry { name, role, databases, flush, token, sha256 }) in (1..).zip(file.tokens) {
-            check_name(name, &mut names)
+            check_name(&name, &mut names)
                 .and_then(|()| grant_of(role, databases, flush))
-                .and_then(|grant| credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, grant))
+                .and_then(|grant| {
+                    credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, grant, &name)
+                })
                 .map_err(|cause| format!("entry {number} of `tokens`: {cause}"))?;
         }
         names.clear();
         for (number, CertificateEntry { name, role, databases, flush, dns, uri }) in (1..).zip(file.certificates) {
             let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
-            let grant = check_name(name, &mut names).and_then(|()| grant_of(role, databases, flush));
+            let grant = check_name(&name, &mut names).and_then(|()| grant_of(role, databases, flush));
             let grant = grant.map_err(|cause| wrong(&cause))?;
-            let name = dns.xor(uri).filter(|name| !name.is_empty());
-            credentials.certificates.push((name.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?, grant));
+            let subject = dns.xor(uri).filter(|subject| !subject.is_empty());
+            let subject = subject.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?;
+            credentials.certificates.push((subject, grant, shown(&name)));
         }
         Ok(credentials)
     }
 
     /// Adds a token that is given either as its text or as its SHA-256.
-    fn add_token(&mut self, token: Option<&str>, sha256: Option<String>, grant: Grant) -> Result<(), String> {
+    fn add_token(
+        &mut self,
+        token: Option<&str>,
+        sha256: Option<String>,
+        grant: Grant,
+        name: &str,
+    ) -> Result<(), String> {
+        let name_digest = digest(name.as_bytes());
         let digest = match (token, sha256) {
             (Some(token), None) if token.is_empty() || token.len() > MAX_TOKEN_BYTES => {
                 return Err(format!(
@@ -200,7 +216,8 @@ impl Credentials {
             ));
         }
         self.short_tokens += usize::from(token.is_some_and(|token| token.len() < GOOD_TOKEN_BYTES));
-        self.tokens.push((digest, grant));
+        let reveals_token = name_digest == digest || token.is_some_and(|token| name.contains(token));
+        self.tokens.push((digest, grant, shown(name).filter(|_| !reveals_token)));
         Ok(())
     }
 
@@ -208,7 +225,7 @@ impl Credentials {
     /// token matched.
     pub(crate) fn of_token(&self, digest: &Digest) -> Option<Grant> {
         let mut found = Grant::pack(None);
-        for (known, grant) in &self.tokens {
+        for (known, grant, _) in &self.tokens {
             found.conditional_assign(&Grant::pack(Some(*grant)), known.ct_eq(digest));
         }
         Grant::unpack(found)
@@ -216,16 +233,36 @@ impl Credentials {
 
     /// Returns the highest rights that are granted to any of the names in a verified certificate.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Grant> {
+        self.any_certificate.or_else(|| self.certificate(names).map(|(_, grant, _)| *grant))
+    }
+
+    /// The name of a token that the client has proved to have.
+    pub(super) fn name_of_token(&self, digest: &Digest) -> Name {
+        self.tokens.iter().find(|(known, ..)| known.ct_eq(digest).into()).and_then(|(.., name)| name.clone())
+    }
+
+    /// The name of the entry that gives a certificate its rights.
+    pub(super) fn name_of_certificate(&self, names: &[String]) -> Name {
+        self.certificate(names).and_then(|(.., name)| name.clone())
+    }
+
+    fn certificate(&self, names: &[String]) -> Option<&(String, Grant, Name)> {
         let matches =
             |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known) && path_of(name) == path_of(known));
-        let grants = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, grant)| *grant);
-        self.any_certificate.or_else(|| grants.max_by_key(|grant| Grant::pack(Some(*grant))))
+        let entries = self.certificates.iter().filter(|(known, ..)| matches(known));
+        entries.max_by_key(|(_, grant, _)| Grant::pack(Some(*grant)))
     }
 
     /// Returns `(number of tokens, number of certificate names)`.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.tokens.len(), self.certificates.len())
     }
+}
+
+/// A name as one word that can't break a line of `CLIENT LIST`.
+fn shown(name: &str) -> Name {
+    let safe = |letter: char| if letter.is_ascii_graphic() && !"=\"'\\".contains(letter) { letter } else { '_' };
+    (!name.is_empty()).then(|| name.chars().take(MAX_NAME_CHARS).map(safe).collect::<String>().into())
 }
 
 /// The case-sensitive part of a certificate's name: everything after the scheme and the host. It is empty for a DNS name.
@@ -269,8 +306,8 @@ fn is_empty_document(word: &str) -> bool {
 }
 
 /// Checks that `name` is not empty and not yet in `names`, and then adds it to `names`.
-fn check_name(name: String, names: &mut HashSet<String>) -> Result<(), String> {
-    if name.is_empty() || !names.insert(name) {
+fn check_name(name: &str, names: &mut HashSet<String>) -> Result<(), String> {
+    if name.is_empty() || !names.insert(name.to_owned()) {
         return Err("its `name` is empty or belongs to another entry; use a different name for each".to_owned());
     }
     Ok(())

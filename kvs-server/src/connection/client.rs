@@ -124,10 +124,19 @@ impl Client {
             ResponseFormat::Resp(format) => self.shared.resp_clients.statistics.name_of(format.command),
             ResponseFormat::Json(..) | ResponseFormat::Http => None,
         };
-        let peer = self.responses.get().and_then(Weak::upgrade).map(|responses| responses.peer());
+        let peer = self.responses.get().and_then(Weak::upgrade).map(|responses| responses.peer(None));
         let client = peer.map(|Peer { address, name, .. }| (address, name)).unwrap_or_default();
+        let token_name = self.session.token_name();
         self.shared.metrics.requests.was_slow();
-        self.shared.handler.slow_log().note(SlowRequest { operation, command, client, error, name, latency });
+        self.shared.handler.slow_log().note(SlowRequest {
+            operation,
+            command,
+            client,
+            token_name,
+            error,
+            name,
+            latency,
+        });
     }
 
     fn name_of(&self, request: &PendingRequest) -> RequestName {

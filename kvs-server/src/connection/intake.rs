@@ -159,6 +159,7 @@ impl Intake {
             let (shared, responses) = (&self.client.shared, &buffers.pipeline.responses);
             let add = || shared.resp_clients.add_numbered(self.client.number, addresses, responses.waker());
             let (client, channels) = (responses.resp_client.get_or_init(add), &shared.handler.waiting().channels);
+            client.set_token_name(self.client.session.token_name());
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
                 .with_own_clock(!shared.handler.writes.is_of_group())

@@ -17,7 +17,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_engine::LogThrottle;
@@ -74,6 +74,7 @@ pub(crate) struct SlowRequest {
     pub(crate) command: Option<&'static str>,
     /// The address of the client, and the name of its connection.
     pub(crate) client: (Option<SocketAddr>, String),
+    pub(crate) token_name: Option<Arc<str>>,
     pub(crate) error: Option<ErrorCode>,
     pub(crate) name: RequestName,
     pub(crate) latency: Latency,
@@ -123,6 +124,7 @@ impl SlowLog {
                 sync_us,
                 answer_us = response_us,
                 client = request.client.0.map(tracing::field::display),
+                token_name = request.token_name.as_deref(),
                 connection = request.name.connection,
                 request = request.name.request,
                 id = request.name.id.as_ref().map(tracing::field::display),
@@ -144,6 +146,12 @@ impl SlowLog {
             (entry, [address.map(|address| address.to_string()).unwrap_or_default(), name])
         };
         self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.iter().rev().map(entry).collect()
+    }
+
+    /// The name of the token of the entry with this number.
+    pub(crate) fn token_name_of(&self, number: u64) -> Option<Arc<str>> {
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        last.requests.iter().find(|(found, ..)| *found == number).and_then(|(.., request)| request.token_name.clone())
     }
 
     /// Removes all entries. Their numbers are not used again.
@@ -170,6 +178,7 @@ impl SlowRequest {
             "op": self.operation.into_str(),
             "command": self.command,
             "client": self.client.0,
+            "tokenName": self.token_name.as_deref(),
             "outcome": self.error.map_or("ok", ErrorCode::as_str),
             "connection": self.name.connection,
             "request": self.name.request,
@@ -204,7 +213,15 @@ mod tests {
         let times = Times { began: at(began_ms), ended: at(ended_ms), sync: sync_ms.map(Duration::from_millis) };
         let name = RequestName { connection: 3, request: 9, id: Some(RequestId::Number(7)) };
         let latency = Latency::new(received, times, at(took_ms));
-        SlowRequest { operation: Label::Set, command: None, client: Default::default(), error: None, name, latency }
+        SlowRequest {
+            operation: Label::Set,
+            command: None,
+            client: Default::default(),
+            token_name: None,
+            error: None,
+            name,
+            latency,
+        }
     }
 
     fn parts_ms(request: SlowRequest) -> [u64; 5] {

@@ -179,7 +179,8 @@ impl AllKeys {
         };
         let (client, connection) = (peer.address.map(tracing::field::display), peer.connection);
         let client_name = Some(&peer.name).filter(|name| !name.is_empty());
-        tracing::info!(client, client_name, connection, database, "a client flushes {keys}");
+        let token_name = peer.token_name.as_deref();
+        tracing::info!(client, client_name, token_name, connection, database, "a client flushes {keys}");
         if let Some(log) = self.log.as_ref().filter(|_| !has_prefix) {
             let flushed = self.current_stats()?.into_iter().filter(|it| database.is_none_or(|one| one == it.database));
             // A second flush must not hide the first one from `before-flush`.

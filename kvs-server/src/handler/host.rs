@@ -37,7 +37,11 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
-        self.session.authenticate(token)
+        self.session.authenticate(token)?;
+        // Messages and invalidations can arrive before the client's next command.
+        self.client.set_scope(self.session.scope());
+        self.client.set_token_name(self.session.token_name());
+        Ok(())
     }
 
     fn has_all_rights(&self) -> bool {
@@ -85,11 +89,16 @@ impl Host for ConnectionHost<'_> {
 
     fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
         let matcher = pattern.matcher();
-        self.all_keys.remove(database, pattern.prefix(), &|key| matcher.matches(key), &self.responses.peer())
+        self.all_keys.remove(
+            database,
+            pattern.prefix(),
+            &|key| matcher.matches(key),
+            &self.responses.peer(self.session.token_name()),
+        )
     }
 
     fn clear_all(&self) -> Result<(), WireError> {
-        self.all_keys.remove_all(&self.responses.peer())
+        self.all_keys.remove_all(&self.responses.peer(self.session.token_name()))
     }
 
     fn info(&self) -> Vec<Section> {
@@ -107,6 +116,10 @@ impl Host for ConnectionHost<'_> {
 
     fn slow_requests_with_clients(&self) -> Vec<(SlowEntry, [String; 2])> {
         self.slow_log.entries()
+    }
+
+    fn token_name_of_slow_request(&self, number: u64) -> Option<Arc<str>> {
+        self.slow_log.token_name_of(number)
     }
 
     fn clear_slow_requests(&self) {

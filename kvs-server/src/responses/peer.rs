@@ -1,6 +1,7 @@
 //! Defines `Peer`, by which the logs name the client of a connection.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// The client of a connection.
 #[derive(Debug, Clone, Default)]
@@ -10,4 +11,6 @@ pub(crate) struct Peer {
     pub(crate) address: Option<SocketAddr>,
     /// The name from `CLIENT SETNAME`; empty if there is none.
     pub(crate) name: String,
+    /// The name of the client's entry in the token file.
+    pub(crate) token_name: Option<Arc<str>>,
 }
