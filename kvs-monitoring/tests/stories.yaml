@@ -399,15 +399,39 @@ KvsDataFilesMissing:
   series:
     'kvs_engine_missing_files{S}': '0x20'
 KvsDiskSpaceLow:
-- at: 20m
+- what: 100 MiB before 1 GiB refuses writes
+  at: 6m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
   series:
-    'kvs_engine_disk_available_bytes{S}': '10x60'
-    'kvs_engine_disk_capacity_bytes{S}': '100x60'
-- at: 20m
+    'kvs_engine_disk_available_bytes{S}': '239075328x9'
+    'kvs_engine_disk_capacity_bytes{S}': '1073741824x9'
+- what: 15 MiB before 64 MiB refuse writes
+  at: 6m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
   series:
-    'kvs_engine_disk_available_bytes{S}': '20x60'
-    'kvs_engine_disk_capacity_bytes{S}': '100x60'
+    'kvs_engine_disk_available_bytes{S}': '24117248x9'
+    'kvs_engine_disk_capacity_bytes{S}': '67108864x9'
+- what: 14 of 100 GiB are free
+  at: 6m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
+  series:
+    'kvs_engine_disk_available_bytes{S}': '15032385536x9'
+    'kvs_engine_disk_capacity_bytes{S}': '107374182400x9'
+- what: 16 of 100 GiB are free
+  at: 6m
+  series:
+    'kvs_engine_disk_available_bytes{S}': '17179869184x9'
+    'kvs_engine_disk_capacity_bytes{S}': '107374182400x9'
+- what: a cache leaves about a quarter of 1 GiB
+  at: 6m
+  series:
+    'kvs_engine_disk_available_bytes{S}': '251658240x9'
+    'kvs_engine_disk_capacity_bytes{S}': '1073741824x9'
+- what: the size is unknown
+  at: 6m
+  series:
+    'kvs_engine_disk_available_bytes{S}': '0x9'
+    'kvs_engine_disk_capacity_bytes{S}': '0x9'
 KvsDiskWillFill:
 - at: 60m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
@@ -417,6 +441,12 @@ KvsDiskWillFill:
 - at: 60m
   series:
     'kvs_engine_disk_available_bytes{S}': 4000-5x200
+    'kvs_engine_disk_capacity_bytes{S}': '10000x200'
+- what: only the reserve will be left
+  at: 60m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
+  series:
+    'kvs_engine_disk_available_bytes{S}': 4000-12x200
     'kvs_engine_disk_capacity_bytes{S}': '10000x200'
 KvsCompactionFailing:
 - at: 30m

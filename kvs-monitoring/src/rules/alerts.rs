@@ -426,17 +426,23 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsDiskSpaceLow",
         severity: Ticket,
         by: Server,
-        expression: "max by (%server) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0)) < 0.15",
-        wait: "10m",
+        // Writes fail when only the engine's reserve is free. The margin above it is a tenth of the volume, and at least
+        // two segments. A larger margin would fire for a cache, which is evicted just above it.
+        expression: "max by (%server) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) < 0.15 or \
+                     kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) and \
+                     kvs_engine_disk_available_bytes < clamp_max(kvs_engine_disk_capacity_bytes / 8, 256 * 2^20) + \
+                     clamp_min(kvs_engine_disk_capacity_bytes / 10, 16 * 2^20))",
+        wait: "5m",
         summary: "A volume is nearly full.",
-        description: "Less than 15 % of the volume of {target} is free.",
+        description: "The free space of {target} is close to the reserve, at which writes are refused.",
         with: FULL_DISK,
     },
     Alert {
         name: "KvsDiskWillFill",
         severity: Ticket,
         by: Server,
-        expression: "max by (%server) (predict_linear(kvs_engine_disk_available_bytes[@1h], #14400)) < 0 and max by \
+        expression: "max by (%server) (predict_linear(kvs_engine_disk_available_bytes[@1h], #14400) - \
+                     clamp_max(kvs_engine_disk_capacity_bytes / 8, 256 * 2^20)) < 0 and max by \
                      (%server) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0)) < 0.5",
         wait: "30m",
         summary: "A volume will be full within 4 hours.",

@@ -2,7 +2,7 @@
 
 import { bar, card, dot, element, facts, table } from "./elements.js";
 import { age, bytes, count, counted, percent } from "./format.js";
-import { isLate, VOLUME_WARNING } from "./verdict.js";
+import { isLate, volumeWarning } from "./verdict.js";
 
 /** @typedef {import("./status").Status} Status */
 /** @typedef {import("./metrics.js").Metrics} Metrics */
@@ -104,7 +104,7 @@ export function volume({ volume, diskBytes, liveBytes, deadBytes, readOnly }) {
   return card(
     "Volume",
     [element("span", "", `${percent(used)} of ${bytes(capacityBytes)} used`)],
-    bar([[readOnly ? "bad" : used >= VOLUME_WARNING ? "warn" : "first", used]]),
+    bar([[readOnly ? "bad" : used >= volumeWarning(capacityBytes) ? "warn" : "first", used]]),
     facts([
       ["free", bytes(availableBytes)],
       ["files and reserves", bytes(diskBytes)],

@@ -5,8 +5,9 @@ import { counted, percent } from "./format.js";
 
 /** @typedef {[tone: string, title: string, ...details: (string | null | undefined)[]]} Verdict */
 
-/** From this share of the volume on, the page warns, as the alert KvsDiskSpaceLow does. */
-export const VOLUME_WARNING = 0.85;
+/** From this used share of a volume on, the page warns, as the alert KvsDiskSpaceLow does. @param {number} bytes */
+export const volumeWarning = (bytes) =>
+  Math.min(0.85, 1 - (Math.min(bytes / 8, 256 * 2 ** 20) + Math.max(bytes / 10, 16 * 2 ** 20)) / bytes);
 
 /** Whether an archive lacks the present data. @param {import("./status").Archive} archive */
 export const isLate = ({ rangeMs, isHalted }) => isHalted || !rangeMs || Date.now() - rangeMs[1] > 120_000;
@@ -35,7 +36,8 @@ export function judge({ state, replication, shards, readOnly, damagedSegments, v
   if (silent.length) return ["warn", `Ready, without ${counted(silent.length, "member")}`, ...ofGroup];
   if (ofShards) return ["warn", "Ready, but the shards need attention", ofShards];
   if (shards && !shards.slots) return ["warn", "Ready, but without slots", "This shard has no keys to serve."];
-  if (used >= VOLUME_WARNING) return ["warn", "Ready, but space is low", `The volume is ${percent(used)} full.`];
+  if (volume && used >= volumeWarning(volume.capacityBytes))
+    return ["warn", "Ready, but space is low", `The volume is ${percent(used)} full.`];
   if (replication?.problem) return ["warn", "Ready, but the group needs attention", replication.problem];
   if (replication?.archive && isLate(replication.archive))
     return ["warn", "Ready, but the archive is behind", replication.archive.problem ?? "Is the archiver running?"];
