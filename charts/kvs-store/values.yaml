@@ -57,6 +57,8 @@ logging: {}
 archive: {}
 # Keys that are evicted when the volume or the memory runs short: {databases: [1], prefixes: ["cache:"], maxDataBytes: 2Gi}.
 cache: {}
+# Keys whose lengths are metrics: ["queue:default", db1=celery]. A change restarts the server.
+queues: []
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals,
 # notifyKeyspaceEvents, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,

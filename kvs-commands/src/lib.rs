@@ -20,6 +20,7 @@ mod channels;
 mod clients;
 mod command;
 mod credit;
+mod depth;
 mod draft;
 mod encoding;
 mod errors;
@@ -57,6 +58,8 @@ pub use batch::Batch;
 pub use channels::{ChannelFigures, Channels, Inbox, Loss, Subscriber};
 pub use clients::{Client, Clients};
 pub use command::Command;
+#[doc(hidden)]
+pub use depth::{Depth, GroupDepth};
 pub use encoding::to_outcome;
 pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
 pub use host::{Host, KeyPage, Section, SlowEntry};

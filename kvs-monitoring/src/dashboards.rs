@@ -19,6 +19,7 @@ mod operator;
 mod overview;
 mod panel;
 mod pool;
+mod queues;
 mod shards;
 mod tile;
 

@@ -34,6 +34,10 @@ With several stores selected, each tile shows the worst store, and the counts ar
 * Outside of Kubernetes, name the job `kvs-server`, and give each target the labels `namespace`, `kvsstore` and `pod`. Without
   these labels, all servers count as one store and share one line in each panel.
 
+## Queues
+
+The row Queues of the overview has the depth of the [queues that you name](queues.md). The picture lacks it.
+
 ## Stores with shards
 
 The row Shards of the overview has the slots, keys, requests and CPU time of each [shard](shards.md), and the progress of moves. The

@@ -151,7 +151,7 @@ fn alerts() -> Vec<String> {
             problem("needs a name with Kvs, and a summary and a description in sentences".to_owned());
         }
         for label in description.split("{{ $labels.").skip(1).filter_map(|rest| rest.split(' ').next()) {
-            if !alert.by.labels().contains(&label) {
+            if !alert.by.labels().contains(&label) && !expression.contains(&format!(", {label},")) {
                 problem(format!("its description names {label}, which the alert does not have"));
             }
         }

@@ -65,7 +65,7 @@ pub fn draw_part(
     let mut body = String::new();
     let mut y = HEAD + draw_tiles(&mut body, tiles, &source)?;
     for row in all_rows.iter().take(rows) {
-        // The rows of the shards and of the archive would be empty for other stores.
+        // The rows of the queues, the shards and the archive would be empty for other stores.
         if row.panels[0].is_optional() && source.series(&row.panels[0])?.is_empty() {
             continue;
         }

@@ -585,6 +585,46 @@ KvsFlushed:
 - at: 10m
   series:
     'kvs_requests_total{S,op="clear",outcome="refused"}': 0+1x60
+KvsQueueGrowing:
+- what: the workers stop
+  at: 52m
+  fires: {db: '0', key: jobs, kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0x20 1+1x60
+- what: the leader changes meanwhile
+  at: 52m
+  fires: {db: '0', key: jobs, kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0+10x40 stale
+    'kvs_queue_length{namespace="shop",kvsstore="orders",pod="orders-1",db="0",key="jobs"}': _x42 420+10x30
+- what: a group falls behind
+  at: 52m
+  fires: {db: '0', group: mail, key: jobs, kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0+9x60
+    'kvs_queue_group_lag_entries{S,db="0",key="jobs",group="mail"}': 0+5x60
+    'kvs_queue_group_pending_entries{S,db="0",key="jobs",group="mail"}': 2x60
+- what: a group acknowledges nothing
+  at: 52m
+  fires: {db: '0', group: mail, key: jobs, kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0+9x60
+    'kvs_queue_group_lag_entries{S,db="0",key="jobs",group="mail"}': 0+0x60
+    'kvs_queue_group_pending_entries{S,db="0",key="jobs",group="mail"}': 0+9x60
+- what: a group keeps up with a growing stream
+  at: 52m
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0+9x60
+    'kvs_queue_group_lag_entries{S,db="0",key="jobs",group="mail"}': 1x60
+    'kvs_queue_group_pending_entries{S,db="0",key="jobs",group="mail"}': 2x60
+- what: the workers reduce a large batch
+  at: 52m
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0x20 9000-10x60
+- what: the queue was empty in between
+  at: 52m
+  series:
+    'kvs_queue_length{S,db="0",key="jobs"}': 0+10x40 0+100x30
 KvsArchiveLate:
 - at: 10m
   fires: {kvsstore: orders, namespace: shop}

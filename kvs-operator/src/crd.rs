@@ -227,6 +227,15 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<Cache>,
 
+    /// The keys whose lengths are metrics, such as queue:default, or db1=celery for database 1. A key has no comma, no
+    /// white space and no *. Servers of version 0.5.0 and older ignore it. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 64),
+        inner(length(max = 256), regex(pattern = r"^(db([0-9]|1[0-5])=[^,\s*\x00]+|[^,\s*=\x00]+)$"))
+    )]
+    pub queues: Option<Vec<String>>,
+
     /// Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
     /// keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.
     #[serde(default, skip_serializing_if = "Option::is_none")]

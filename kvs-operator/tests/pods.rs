@@ -187,7 +187,7 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
 fn the_limits_of_a_request_reach_the_server_as_variables() {
     let set = stateful_set(
         &valid(&store_with(
-            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)], maxDataBytes: 1Gi, onlyExpiring: true}}",
+            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)], maxDataBytes: 1Gi, onlyExpiring: true}, queues: [celery, db1=$(a)]}",
         )),
         &Observed::default(),
     );
@@ -201,6 +201,7 @@ fn the_limits_of_a_request_reach_the_server_as_variables() {
         {"name": "KVS_NOTIFY_KEYSPACE_EVENTS", "value": "K$$"},
         {"name": "KVS_CACHE_DATABASES", "value": "1,2"},
         {"name": "KVS_CACHE_PREFIXES", "value": ":1:,$$(a)"},
+        {"name": "KVS_QUEUES", "value": "celery,db1=$$(a)"},
     ]);
     assert_eq!(serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"], variables);
 }

@@ -91,6 +91,9 @@ pub struct ServerConfig {
     /// The classes of keyspace notifications that are always on, such as `KEA`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notify_keyspace_events: Option<String>,
+    /// The keys whose lengths are metrics, each as `KEY` or `dbN=KEY`; by default none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queues: Option<MemberList>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_tokens: Option<PathBuf>,

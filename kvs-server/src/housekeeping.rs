@@ -1,6 +1,7 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
-//! clients of a member that has lost its group. Also deletes the data that a restore has replaced.
+//! clients of a member that has lost its group. Also measures the queues, and deletes the data that a restore has replaced.
 
+mod queues;
 mod removals;
 
 use std::path::PathBuf;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use kvs_engine::dynamic::Store;
 
 use crate::data_dir::in_place;
+use crate::settings::queues::Queues;
 use crate::shared::Shared;
 
 /// The interval of the checks of the group.
@@ -18,8 +20,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_PER_DISMISSAL: u32 = 5;
 
 /// Runs until the task is aborted.
-pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf) {
+pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf, queues: Queues) {
     tokio::join!(
+        queues::run(&shared, store.clone(), queues),
         removals::run(&shared, store.clone()),
         watch_group(&shared),
         delete_replaced(&shared, store, data_dir)

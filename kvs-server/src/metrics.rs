@@ -8,6 +8,7 @@ mod engine;
 mod figures;
 mod load;
 mod pool;
+mod queues;
 mod registry;
 mod replication;
 mod requests;
@@ -17,6 +18,7 @@ mod tls;
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
+use kvs_commands::{Depth, GroupDepth};
 use kvs_engine::LogThrottle;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
@@ -29,6 +31,7 @@ use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
 use engine::EngineMetrics;
 use pool::PoolMetrics;
+use queues::QueueMetrics;
 use registry::Builder;
 
 pub(crate) use figures::Figures;
@@ -55,6 +58,7 @@ pub(crate) struct Metrics {
     pub(crate) timer_delay: Histogram,
     pub(crate) trash_records: IntGauge,
     pub(crate) engine: EngineMetrics,
+    pub(crate) queues: QueueMetrics,
     pub(crate) tls: TlsMetrics,
     /// Failed attempts to authenticate.
     pub(crate) auth_failures: IntCounter,
@@ -76,7 +80,9 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
         shards: Some(kvs_protocol::shards::Status::default()),
         ..Figures::default()
     };
-    let text = Metrics::new(labels, 1).text(&figures, &Health::default());
+    let metrics = Metrics::new(labels, 1);
+    metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })]);
+    let text = metrics.text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()
 }
 
@@ -150,6 +156,7 @@ impl Metrics {
             timer_delay: builder.histogram(&catalogue::TIMER_DELAY),
             trash_records: builder.gauge(&catalogue::TRASH_RECORDS),
             engine: EngineMetrics::new(&builder, labels.engine),
+            queues: QueueMetrics::default(),
             tls: TlsMetrics::new(&builder),
             auth_failures: builder.counter(&catalogue::AUTH_FAILURES),
             auth_refusals: builder.counter(&catalogue::AUTH_REFUSALS),
@@ -181,6 +188,7 @@ impl Metrics {
         if figures.replication.is_some() {
             scrape.add(self.engine.commit_duration.clone());
         }
+        self.queues.export(&scrape);
         scrape.value(&catalogue::LOG_LINES_LOST, lost_lines());
         let mut families = [self.registry.gather(), scrape.registry.gather()].concat();
         families.sort_by(|one, other| one.name().cmp(other.name()));

@@ -51,7 +51,7 @@ use crate::metrics::{Labels, Metrics};
 use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
-use crate::settings::Settings;
+use crate::settings::{Settings, queues};
 use crate::shards;
 use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
@@ -203,6 +203,7 @@ impl Server {
 
     /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
     fn serve_store(self, store: Arc<dyn Store>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
+        let queues = queues::parse(self.settings.queues.as_ref()).map_err(ServerError::Configuration)?;
         let shared = self.share(&store, &opened)?;
         // The reference is weak, so that the store can be closed.
         let committer = Arc::downgrade(&shared);
@@ -221,8 +222,12 @@ impl Server {
             reloader.shard.get_or_init(|| shard);
         }
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
-        let housekeeping =
-            runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store), state.data_dir.path.clone()));
+        let housekeeping = runtime.spawn(housekeeping::run(
+            Arc::clone(&shared),
+            Arc::downgrade(&store),
+            state.data_dir.path.clone(),
+            queues,
+        ));
         let failure = runtime.block_on(async {
             let failure = tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,

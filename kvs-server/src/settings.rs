@@ -8,6 +8,7 @@ pub(crate) mod files;
 pub(crate) mod limits;
 pub(crate) mod programs;
 mod protections;
+pub(crate) mod queues;
 pub(crate) mod replication;
 pub(crate) mod shards;
 mod tls;
@@ -90,6 +91,8 @@ pub struct Settings {
     pub allow_flush: Option<bool>,
     /// The classes of keyspace notifications that are always on.
     pub notify_keyspace_events: Option<String>,
+    /// The keys whose lengths are metrics.
+    pub queues: Option<MemberList>,
     /// The file of tokens, if authentication is enabled.
     pub auth_tokens: Option<PathBuf>,
     /// TLS for clients, if enabled.
@@ -144,6 +147,7 @@ impl Settings {
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
             allow_flush: config.allow_flush,
             notify_keyspace_events: config.notify_keyspace_events,
+            queues: config.queues,
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
@@ -162,6 +166,7 @@ impl Settings {
         if let Some(mistake) = settings.mistake() {
             return Err(ServerError::Configuration(mistake));
         }
+        queues::parse(settings.queues.as_ref()).map_err(ServerError::Configuration)?;
         logging::check(&settings.log)?;
         Ok(settings)
     }
@@ -238,6 +243,7 @@ impl Settings {
             allow_unauthenticated: Some(self.allow_unauthenticated),
             allow_flush: Some(self.allow_flush != Some(false)),
             notify_keyspace_events: self.notify_keyspace_events.clone(),
+            queues: self.queues.clone(),
             auth_tokens: self.auth_tokens.as_ref().map(name),
             tls: self.tls.as_ref().map(|TlsSettings { cert, key, clients }| TlsConfig {
                 cert: Some(name(cert)),

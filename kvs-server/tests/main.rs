@@ -19,6 +19,7 @@ mod missing_files;
 mod ownership;
 mod pool;
 mod protocol_document;
+mod queue_depth;
 mod redis_compatibility;
 mod replication;
 mod requests;

@@ -870,6 +870,16 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
+              queues:
+                description: |-
+                  The keys whose lengths are metrics, such as queue:default, or db1=celery for database 1. A key has no comma, no
+                  white space and no *. Servers of version 0.5.0 and older ignore it. A change restarts the server.
+                items:
+                  maxLength: 256
+                  pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]+|[^,\s*=\x00]+)$
+                  type: string
+                maxItems: 64
+                type: array
               readyWhenHibernated:
                 description: |-
                   Whether the condition Ready is True while the store is hibernated. Helm and Flux wait for that condition, so the

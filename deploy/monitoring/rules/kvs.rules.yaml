@@ -240,16 +240,16 @@ groups:
       runbook_url: docs/runbooks.md#kvsdatafilesmissing
       summary: Another program removed data files of a running server.
   - alert: KvsDiskSpaceLow
-    expr: max by (cluster, namespace, kvsstore, pod, instance) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0)) < 0.15
-    for: 10m
+    expr: max by (cluster, namespace, kvsstore, pod, instance) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) < 0.15 or kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) and kvs_engine_disk_available_bytes < clamp_max(kvs_engine_disk_capacity_bytes / 8, 256 * 2^20) + clamp_min(kvs_engine_disk_capacity_bytes / 10, 16 * 2^20))
+    for: 5m
     labels:
       severity: warning
     annotations:
-      description: Less than 15 % of the volume of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is free.
+      description: The free space of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is close to the reserve, at which writes are refused.
       runbook_url: docs/runbooks.md#kvsdiskspacelow
       summary: A volume is nearly full.
   - alert: KvsDiskWillFill
-    expr: max by (cluster, namespace, kvsstore, pod, instance) (predict_linear(kvs_engine_disk_available_bytes[1h], 14400)) < 0 and max by (cluster, namespace, kvsstore, pod, instance) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0)) < 0.5
+    expr: max by (cluster, namespace, kvsstore, pod, instance) (predict_linear(kvs_engine_disk_available_bytes[1h], 14400) - clamp_max(kvs_engine_disk_capacity_bytes / 8, 256 * 2^20)) < 0 and max by (cluster, namespace, kvsstore, pod, instance) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0)) < 0.5
     for: 30m
     labels:
       severity: warning
@@ -381,6 +381,15 @@ groups:
       description: A client of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.
       runbook_url: docs/runbooks.md#kvsflushed
       summary: A client has flushed keys.
+  - alert: KvsQueueGrowing
+    expr: min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_length[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_length[5m] offset 15m)) unless on (cluster, namespace, kvsstore, db, key) kvs_queue_group_lag_entries or min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_group_lag_entries[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_group_lag_entries[5m] offset 15m)) or min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_group_pending_entries[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_group_pending_entries[5m] offset 15m))
+    for: 25m
+    labels:
+      severity: warning
+    annotations:
+      description: The queue {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} keeps growing. Its workers have stopped or are too slow.
+      runbook_url: docs/runbooks.md#kvsqueuegrowing
+      summary: A queue keeps growing.
   - alert: KvsArchiveLate
     expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_timestamp_seconds) > 120 unless on (cluster, namespace, kvsstore) (kvs_shard_slots unless kvs_shard_slots{shard="0"})
     for: 3m

@@ -86,7 +86,7 @@ fn set_info(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `CLIENT INFO`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
-    // go-redis refuses a reply with an unknown field.
+    // Some client libraries refuse a reply with an unknown field.
     let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME);
     Ok(Value::bytes(describe(fields.collect(), Some(args.command))))
 }

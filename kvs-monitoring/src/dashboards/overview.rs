@@ -1,10 +1,10 @@
-//! The Overview dashboard: the health tiles, then traffic, replication, compaction, pool load, shards and the
+//! The Overview dashboard: the health tiles, then traffic, replication, compaction, pool load, queues, shards and the
 //! archive, then details.
 
 use super::layout::{Layout, Row};
 use super::panel::Scale::{ByteRate, Bytes, Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, lines};
-use super::{archive, engine, health, pool, shards};
+use super::{archive, engine, health, pool, queues, shards};
 
 /// The dashboard to start with.
 pub(super) const OVERVIEW: Dashboard = Dashboard {
@@ -24,6 +24,7 @@ pub(super) const LAYOUT: Layout = Layout {
         Row { title: "Replication", panels: REPLICATION },
         Row { title: "Compaction", panels: &[engine::LOG_BYTES, engine::COMPACTION_THROUGHPUT] },
         Row { title: "Pool load", panels: &[pool::UTILISATION, pool::QUEUEING_TIME] },
+        Row { title: "Queues", panels: queues::PANELS },
         Row { title: "Shards", panels: shards::PANELS },
         Row { title: "Archive", panels: archive::PANELS },
         Row { title: "Requests in detail", panels: REQUESTS },

@@ -81,11 +81,11 @@ pub struct Panel {
 }
 
 impl Panel {
-    /// Whether only a store with shards, or with an archive, has data for this panel.
+    /// Whether only a store with shards, an archive or named queues has data for this panel.
     pub(crate) fn is_optional(&self) -> bool {
-        self.queries
-            .iter()
-            .all(|(expression, _)| expression.contains("kvs_shard_") || expression.contains("kvs_archive_"))
+        self.queries.iter().all(|(expression, _)| {
+            ["kvs_shard_", "kvs_archive_", "kvs_queue_"].iter().any(|it| expression.contains(it))
+        })
     }
 }
 

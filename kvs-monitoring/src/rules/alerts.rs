@@ -45,6 +45,20 @@ const RESTARTS: &[&str] = &[
     "KvsErrorBudgetSlowBurn",
 ];
 
+/// True if a metric of a queue was higher throughout the last 5 minutes than 15 to 20 minutes ago. The labels have no pod,
+/// so that a new leader continues the series.
+macro_rules! grows {
+    ($metric:literal) => {
+        concat!(
+            "min by (%store, db, key, group) (min_over_time(",
+            $metric,
+            "[@5m])) > max by (%store, db, key, group) (max_over_time(",
+            $metric,
+            "[@5m] offset @15m))"
+        )
+    };
+}
+
 /// True if a pod started at least `$least` times within a range. A recreated pod has a new address, so each new value
 /// of the label `instance` counts as a start. Servers outside Kubernetes have no label `pod`, and their `instance`
 /// stays the same.
@@ -610,6 +624,23 @@ pub const ALERTS: &[Alert] = &[
         wait: "0m",
         summary: "A client has flushed keys.",
         description: "A client of {target} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.",
+        with: &[],
+    },
+    Alert {
+        name: "KvsQueueGrowing",
+        severity: Ticket,
+        by: Store,
+        // A stream keeps the entries that its groups have finished, so its length does not count.
+        expression: concat!(
+            grows!("kvs_queue_length"),
+            " unless on (%store, db, key) kvs_queue_group_lag_entries or ",
+            grows!("kvs_queue_group_lag_entries"),
+            " or ",
+            grows!("kvs_queue_group_pending_entries")
+        ),
+        wait: "25m",
+        summary: "A queue keeps growing.",
+        description: "The queue {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} keeps growing. Its workers have stopped or are too slow.",
         with: &[],
     },
     Alert {

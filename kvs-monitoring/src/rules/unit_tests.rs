@@ -113,7 +113,8 @@ fn firing(alert: &Alert, mut labels: BTreeMap<String, String>) -> Firing {
         "" => label("instance").to_owned(),
         pod => format!("{}/{pod}", label("namespace")),
     };
-    let description = alert.by.labels().iter().fold(alert.description.replace("{target}", &target), |text, name| {
+    let names = alert.by.labels().iter().copied().chain(labels.keys().map(String::as_str));
+    let description = names.fold(alert.description.replace("{target}", &target), |text, name| {
         text.replace(&format!("{{{{ $labels.{name} }}}}"), label(name))
     });
     let exp_annotations = BTreeMap::from([

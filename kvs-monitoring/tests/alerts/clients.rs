@@ -79,6 +79,13 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| Box::new(Insisting::start(server.addr, "FLUSHALL\r\n", 1, Duration::from_millis(200))),
     },
     Fault {
+        name: "no-worker",
+        alerts: &["KvsQueueGrowing"],
+        end: heal,
+        server: |scene| plain(scene, "no-worker", &["--queues", "q"]),
+        begin: |server| Box::new(Insisting::start(server.addr, "RPUSH q x\r\nQUIT\r\n", 1, Duration::from_millis(200))),
+    },
+    Fault {
         name: "without-a-right",
         alerts: &["KvsRequestsForbidden"],
         end: heal,

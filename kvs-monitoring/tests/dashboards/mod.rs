@@ -122,8 +122,10 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();
-    // A group of three members provides the metrics of replication, of shards and of the archive.
-    let group = Server::group("users", None, &["--shards-count", "1"]);
+    // A group of three members provides the metrics of replication, of shards, of queues and of the archive.
+    let group = Server::group("users", None, &["--shards-count", "1", "--queues", "events"]);
+    let create_group = || group[0].ask("XGROUP CREATE events mail 0 MKSTREAM\r\n").ok();
+    until("the stream has a group", || create_group().filter(|reply| reply.contains("BUSYGROUP")));
     let _archiver = group[0].archive(&directory.path().join("target"));
     let operator = Operator::start();
     operator.metrics.count_stores_of(stores());

@@ -3,7 +3,7 @@
 //! generated from the list or checked against it.
 //!
 //! Invariants: every metric passes [`Metric::check`]; a server exports at most 700 series, or 750 if it is a member of
-//! a replicated store.
+//! a replicated store, besides those of the queues that the user names.
 
 use kvs_protocol::metric::Unit::{Bytes, Count, Flag, Info, Seconds, Timestamp};
 pub use kvs_protocol::metric::{Kind, Metric, Unit};
@@ -258,6 +258,14 @@ catalogue! {
         "How far away are the other members?");
     REPLICATION_CLOCK_OFFSET = gauge("kvs_replication_clock_offset_seconds", Seconds, &["member"],
         "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
+
+    QUEUE_LENGTH = gauge("kvs_queue_length", Count, &["db", "key"],
+        "Elements of a key that the setting queues names; 0 if the key is missing. Only a single server, or the leader that serves the key, has the metrics kvs_queue_*.",
+        "How many jobs wait?");
+    QUEUE_GROUP_LAG = gauge("kvs_queue_group_lag_entries", Count, &["db", "key", "group"],
+        "Entries of a stream that were not yet delivered to a consumer group.", "Do the consumers keep up?");
+    QUEUE_GROUP_PENDING = gauge("kvs_queue_group_pending_entries", Count, &["db", "key", "group"],
+        "Entries of a stream that a consumer group has received, but not acknowledged.", "Do the consumers finish their entries?");
 
     ARCHIVE_TIMESTAMP = gauge("kvs_archive_timestamp_seconds", Timestamp, &[],
         "Latest time to which the archive can restore the store; 0 before its first base. Only members of a store with an archive have the metrics kvs_archive_*.",

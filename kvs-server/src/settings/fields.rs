@@ -96,6 +96,7 @@ pub const FIELDS: &[Field] = &[
     ),
     fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),
     fixed("notifyKeyspaceEvents", "CLASSES", "none", "classes of keyspace notifications that are always on, as in Redis, such as KEA; clients can add others"),
+    fixed("queues", "KEY,...", "none", "keys whose lengths are metrics, at most 64, separated by commas; db1=KEY names a key of database 1"),
     fixed(
         "authTokens",
         "FILE",
@@ -334,6 +335,7 @@ mod tests {
             store: Some("a/b".into()),
             termination_log: Some("t".into()),
             notify_keyspace_events: Some("KEA".into()),
+            queues: Some(MemberList(vec!["jobs".into()])),
             auth_tokens: Some("a".into()),
             tls: Some(TlsConfig {
                 cert: Some("c".into()),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::replication::clients::command;
 use crate::replication::group::{MEMBERS, Members, poll};
-use crate::support::Wire;
+use crate::support::{Wire, queue_series};
 use kvs_testing::resp::{self, Client, Reply, bulk};
 
 /// Waits for a job, and keeps it in another list while it runs.
@@ -156,4 +156,22 @@ fn keyspace_events_reach_a_subscriber_of_another_member() {
         let message = ["pmessage", "__keyevent@0__:*", &format!("__keyevent@0__:{event}"), key].map(bulk);
         assert_eq!(subscriber.reply(), Some(Reply::Array(message.into())));
     }
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn only_the_leader_reports_the_depth_of_a_queue() {
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
+    members.arguments.extend(["--queues", "waiting"]);
+    members.start_all();
+    add_jobs(&members, 0, 0..3);
+    let mut running: Vec<_> = (0..MEMBERS).collect();
+    let series = |running: &[usize]| running.iter().flat_map(|it| members.with(*it, queue_series)).collect::<Vec<_>>();
+    for kills_leader in [true, false] {
+        poll("one member reports", || (series(&running) == [r#"length{db="0",key="waiting"} 3"#]).then_some(()));
+        let leader = members.leader();
+        let killed = running.iter().position(|member| (*member == leader) == kills_leader).unwrap();
+        members.take(running.remove(killed)).kill();
+    }
+    poll("a leader without a majority reports nothing", || series(&running).is_empty().then_some(()));
 }

@@ -211,3 +211,19 @@ fn a_server_without_replication_refuses_the_data_of_one_shard() {
         output(Command::new(server_program()).args(["--addr", "127.0.0.1:0", "--data-dir"]).arg(part));
     assert!(code != Some(0) && errors.contains("holds only shard 1"), "{errors}");
 }
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn only_the_owner_reports_the_depth_of_a_queue() {
+    let mut store = Store::new(1, None);
+    store.arguments = &["--queues", "a,b,c"];
+    store.start();
+    for count in [2, 3] {
+        store.settle(count);
+        let expected = ["a", "b", "c"].map(|key| {
+            let Reply::Number(length) = Router::new(&store).run(&format!("RPUSH {key} job")) else { panic!("{key}") };
+            format!(r#"length{{db="0",key="{key}"}} {length}"#)
+        });
+        poll("each queue has one series", || (store.queue_series() == expected).then_some(()));
+    }
+}

@@ -52,6 +52,11 @@ pub fn has_line_with(log: &str, names: &[&str]) -> bool {
     log.lines().any(|line| names.iter().all(|name| line.contains(name)))
 }
 
+/// A server's series about queues, without the prefix of their names.
+pub fn queue_series(server: &Process) -> Vec<String> {
+    server.admin("/metrics").1.lines().filter_map(|line| line.strip_prefix("kvs_queue_")).map(str::to_owned).collect()
+}
+
 /// A `kvs-server` command that does not inherit any `KVS_*` environment variable.
 pub fn command() -> Command {
     kvs_testing::clean_command(env!("CARGO_BIN_EXE_kvs-server"))

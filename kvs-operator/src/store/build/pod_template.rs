@@ -145,7 +145,8 @@ fn round_trip(store: &ValidStore) -> Option<EnvVar> {
     Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
 }
 
-/// The limits of a Redis request, and the cache. They are environment variables for the same reason as the [`round_trip`].
+/// The limits of a Redis request, the cache and the queues. They are environment variables for the same reason as the
+/// [`round_trip`].
 fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     // A server refuses the size of a cache that names no key.
     let cache = store.spec.cache.clone().filter(|it| it.databases.len() + it.prefixes.len() > 0).unwrap_or_default();
@@ -173,6 +174,7 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
         ),
         ("KVS_CACHE_DATABASES", databases.join(",")),
         ("KVS_CACHE_PREFIXES", cache.prefixes.join(",").replace('$', "$$")),
+        ("KVS_QUEUES", store.spec.queues.as_deref().unwrap_or_default().join(",").replace('$', "$$")),
     ];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
     numbers.chain(switches).chain(texts).map(|(name, value)| EnvVar {

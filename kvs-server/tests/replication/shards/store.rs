@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::replication::group::{own_address, poll, server_program};
 use crate::replication::network::Network;
-use crate::support::{Process, output};
+use crate::support::{Process, output, queue_series};
 use kvs_testing::resp::{Client, Reply, error};
 
 pub(super) const SHARDS: usize = 3;
@@ -139,6 +139,15 @@ impl Store {
 
     pub(super) fn status(&self, shard: usize) -> Status {
         self.reports(shard).max_by_key(|(_, leads, _)| *leads).unwrap().2
+    }
+
+    /// The series about queues of all running servers, sorted.
+    pub(super) fn queue_series(&self) -> Vec<String> {
+        let servers = self.processes.iter().flatten();
+        let mut series: Vec<_> =
+            servers.filter_map(|it| it.read().unwrap().as_ref().map(queue_series)).flatten().collect();
+        series.sort();
+        series
     }
 
     pub(super) fn kill_leader(&self, shard: usize) {

@@ -1,0 +1,37 @@
+//! The panels that show the depth of queues. They are empty for a store without the setting `queues`.
+
+use super::panel::Scale::Count;
+use super::panel::{Panel, lines};
+
+const KEY: &str = "{{kvsstore}} db{{db}} {{key}}";
+const GROUP: &str = "{{kvsstore}} db{{db}} {{key}} {{group}}";
+
+pub(super) const PANELS: &[Panel] = &[
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Length of queues",
+            Count,
+            &[("max by (namespace, kvsstore, db, key) (kvs_queue_length{W})", KEY)],
+            "How many jobs wait in the keys that the setting queues names?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Lag of consumer groups",
+            Count,
+            &[("max by (namespace, kvsstore, db, key, group) (kvs_queue_group_lag_entries{W})", GROUP)],
+            "How many entries of a stream has a group not yet received?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Pending entries of consumer groups",
+            Count,
+            &[("max by (namespace, kvsstore, db, key, group) (kvs_queue_group_pending_entries{W})", GROUP)],
+            "How many entries has a group received, but not acknowledged?",
+        )
+    },
+];

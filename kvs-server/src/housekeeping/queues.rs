@@ -1,0 +1,57 @@
+//! Measures the queues that the settings name, once a second, and passes the results to the metrics.
+//!
+//! Invariants:
+//! * a measurement is a read like a client's. So only the leader of the shard that owns a key reports it, and a
+//!   follower that lags reports nothing;
+//! * one measurement runs at a time, and none on a thread that serves clients or scrapes.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use kvs_commands::{Depth, Scripts};
+use kvs_engine::Completion;
+use kvs_engine::dynamic::Store;
+use tokio::sync::mpsc;
+
+use crate::settings::queues::Queues;
+use crate::shared::Shared;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the task is aborted.
+pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>, queues: Queues) {
+    if queues.is_empty() {
+        return;
+    }
+    let (scripts, mut strings) = (Arc::default(), Queues::new());
+    loop {
+        let (sender, mut results) = mpsc::channel(queues.len());
+        let leader = store.upgrade().filter(|_| shared.handler.server_info().may_write());
+        let (queues, scripts) = (queues.clone(), Arc::clone(&scripts));
+        tokio::task::spawn_blocking(move || leader.map(|store| measure(&*store, queues, &scripts, &sender)));
+        let mut depths = Vec::new();
+        while let Some((database, key, depth)) = results.recv().await {
+            if depth.length.is_none() && strings.insert((database, key.clone())) {
+                tracing::warn!(database, "{key} is a string, so it has no metric; correct the setting queues");
+            }
+            depths.push((database, key, depth));
+        }
+        shared.metrics.queues.set(depths);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Submits one read for each queue. A read that fails sends nothing.
+fn measure(store: &dyn Store, queues: Queues, scripts: &Arc<Scripts>, results: &mpsc::Sender<(u8, String, Depth)>) {
+    for (database, key) in queues {
+        let (batch, results) = (Depth::batch(database, key.as_bytes(), Arc::clone(scripts)), results.clone());
+        let report = Completion::call(move |result| {
+            if let Some(depth) = result.ok().and_then(Depth::of) {
+                // A send fails only after the task was aborted.
+                drop(results.try_send((database, key, depth)));
+            }
+        });
+        store.run(Box::new(batch), report);
+    }
+    store.kick();
+}
