@@ -62,11 +62,12 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
     let disk = "storage: {size: 256Mi}, engineConfig: {compactionThreshold: 64Ki}";
-    // Only a store with `shards` and `archive` has their metrics.
+    // Only a store with `shards`, `queues` and `archive` has their metrics.
     crate::backup::create_backup_pvc(&namespace).await?;
     let archive = "archive: {target: {persistentVolumeClaim: {claimName: backups}}}";
-    store.apply(&format!("{{replicas: {SERVERS}, shards: 1, {archive}, {disk}, {pool}}}")).await?;
+    store.apply(&format!("{{replicas: {SERVERS}, shards: 1, queues: [events], {archive}, {disk}, {pool}}}")).await?;
     store.ready().await?;
+    store.client(["redis", "XGROUP", "CREATE", "events", "mail", "0", "MKSTREAM"]).succeed().await?;
 
     let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;
     let configuration = prepare(&namespace, directory.path())?;
