@@ -30,8 +30,8 @@ pub use seal::CacheUpdate;
 pub(crate) use seal::Sealed;
 pub use source::{Change, Held, KeyPage, KnownSource, Listed, Paged, Source};
 pub(crate) use source::{check_listed, collect_listed};
-use trees::Trees;
 pub use trees::Writing;
+use trees::{Trees, Unread};
 
 use crate::database::{is_internal, split};
 use crate::deadline;
@@ -82,6 +82,7 @@ pub struct Draft<'a> {
     /// Heads as the source has them.
     parsed: BTreeMap<Vec<u8>, Rc<Collection>>,
     trees: Trees,
+    has_missed: bool,
     /// The collections whose journals are to be retired.
     idle: Vec<(Vec<u8>, Held)>,
     request: Request,
@@ -133,6 +134,7 @@ impl<'a> Draft<'a> {
             changes: Changes::default(),
             parsed: BTreeMap::new(),
             trees: Trees::default(),
+            has_missed: false,
             idle: Vec::new(),
             request: Request::default(),
             may_use_reserve: false,
@@ -245,7 +247,7 @@ impl<'a> Draft<'a> {
         self.put_content(key, head.filter(|head| !head.is_expired(self.now)).map(Content::from))
     }
 
-    /// Like [`put_head`](Self::put_head), for a head or a page in any form.
+    /// Like [`put_head`](Self::put_head), for a head in any form.
     pub(crate) fn put_content(&mut self, key: Vec<u8>, content: Option<Content>) -> Result<()> {
         if !is_internal(&key) {
             self.limits.check_key(&key)?;
@@ -264,7 +266,6 @@ impl<'a> Draft<'a> {
             Some(None) => return Ok(None),
             Some(Some(Content::Collection(collection))) => Rc::clone(collection),
             Some(Some(Content::Text(held))) => parse(held)?,
-            Some(Some(Content::Page(_))) => return Err(WRONG_TYPE),
             None if let Some(collection) = self.parsed.get(key) => Rc::clone(collection),
             None => {
                 let Some(collection) = self.get(key)?.as_ref().map(parse).transpose()? else { return Ok(None) };
@@ -280,19 +281,32 @@ impl<'a> Draft<'a> {
 
     /// Prepares for reading the [nodes](Self::node) of the collection with this key.
     pub(crate) fn open_tree(&mut self, key: &[u8], head: &Head) -> Result<()> {
-        let opened = self.trees.open(self.source, key, head, self.now);
-        opened.inspect_err(|error| self.request.failure = Some(error.clone()))
+        self.trees.open(self.source, key, head, self.now).map_err(|unread| self.fail(unread))
     }
 
-    /// The node in a page; `None` if the page is missing.
-    pub(crate) fn node(&mut self, id: u128, page: u64) -> Result<Option<Arc<Node>>> {
+    /// The node in a page; `None` if the page is missing. The trash has only images.
+    pub(crate) fn node(&mut self, id: u128, page: u64, is_trash: bool) -> Result<Option<Arc<Node>>> {
         deadline::check()?;
-        match self.changes.get(&page_key(id, page)) {
-            Some(None) => Ok(None),
-            Some(Some(Content::Page(node))) => Ok(Some(Arc::clone(node))),
-            Some(Some(other)) => parse_page(&other.to_held(true).value, id, page).map(|node| Some(Arc::new(node))),
-            None => self.trees.node(self.source, id, page).inspect_err(|it| self.request.failure = Some(it.clone())),
+        let parse = |image: Held| parse_page(&image.value, id, page).map(Arc::new);
+        match self.changes.node(id, page) {
+            Some(changed) => Ok(changed.clone()),
+            None if is_trash => self.get(&page_key(id, page))?.map(parse).transpose(),
+            None => self.trees.node(self.source, id, page).map_err(|unread| self.fail(unread)),
         }
+    }
+
+    /// Stores or frees the page of a node. It gets a key only when the draft ends.
+    pub(crate) fn put_node(&mut self, id: u128, page: u64, node: Option<Arc<Node>>) -> Result<()> {
+        self.request.is_changed = true;
+        self.request.needs_space |= node.is_some() && !self.may_use_reserve;
+        self.changes.set_node(id, page, node);
+        self.check_size()
+    }
+
+    /// Records a failed read. After a miss, the results are void, so any error ends the request.
+    fn fail(&mut self, unread: Unread) -> Error {
+        self.has_missed |= matches!(unread, Unread::Miss);
+        self.request.failure.insert(if let Unread::Failed(error) = unread { error } else { Error::Closed }).clone()
     }
 
     /// Whether a page of a collection may have a chain after this draft.
@@ -456,12 +470,12 @@ impl<'a> Draft<'a> {
 
     /// Whether a read has failed only because the draft [writes nothing](Writing::Nothing).
     pub(crate) fn has_missed(&self) -> bool {
-        self.trees.has_missed
+        self.has_missed
     }
 
     /// Ends the draft of a round.
     pub(crate) fn seal(self) -> Sealed {
-        seal::seal(self.trees, self.source, self.changes.into_sorted(), self.idle, self.now)
+        seal::seal(self.trees, self.source, self.changes, self.idle, self.now)
     }
 
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {

@@ -7,6 +7,7 @@
 
 pub(crate) mod entry;
 pub(crate) mod node;
+pub(crate) mod page_map;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -196,16 +197,6 @@ pub(crate) fn journal_key(id: u128, number: u64) -> Vec<u8> {
     numbered_key(PAGES, id, JOURNAL, number)
 }
 
-/// The range of keys with all pages of a collection, and without its journal.
-pub(crate) fn page_key_range(id: u128) -> Range<Vec<u8>> {
-    page_key(id, 0)..numbered_key(PAGES, id, b":", 0)
-}
-
-/// The number at the end of a page's key.
-pub(crate) fn page_number(key: &[u8]) -> Option<u64> {
-    Parser(key.rsplit(|byte| *byte == b'/').next()?).number()
-}
-
 /// The text of a stream's id: `<milliseconds>-<sequence>`.
 pub(crate) fn stream_id_label(id: u128) -> String {
     format!("{}-{}", id >> 64, id & u128::from(u64::MAX))
@@ -219,6 +210,23 @@ pub(crate) fn parse_stream_id(label: &[u8]) -> Option<u128> {
 pub(crate) fn parse_hex(digits: &[u8]) -> Option<u128> {
     let add = |number: u128, &digit: &u8| Some(number << 4 | u128::from(char::from(digit).to_digit(16)?));
     digits.iter().try_fold(0, add).filter(|_| (1..=32).contains(&digits.len()))
+}
+
+/// Like [`parse_hex`], for all digits at once. Accepts only what [`hex_digits`] returns.
+#[inline]
+pub(crate) fn parse_hex_digits(digits: [u8; 8]) -> Option<u64> {
+    const EACH_BYTE: u64 = u64::MAX / 255;
+    let text = u64::from_be_bytes(digits);
+    let nibbles = ((text & (15 * EACH_BYTE)) + 9 * (text >> 6 & EACH_BYTE)) & (15 * EACH_BYTE);
+    let bytes = (nibbles | nibbles >> 4) & 0x00ff_00ff_00ff_00ff;
+    let halves = (bytes | bytes >> 8) & 0x0000_ffff_0000_ffff;
+    let letters = (nibbles + 6 * EACH_BYTE) >> 4 & EACH_BYTE;
+    (nibbles + 0x30 * EACH_BYTE + 0x27 * letters == text).then_some((halves | halves >> 16) & 0xffff_ffff)
+}
+
+/// A hash or a checksum as text, in lower case.
+pub(crate) fn hex_digits(number: u32) -> [u8; 8] {
+    std::array::from_fn(|place| b"0123456789abcdef"[(number >> (28 - 4 * place) & 15) as usize])
 }
 
 fn numbered_key(prefix: &[u8], id: u128, infix: &[u8], page: u64) -> Vec<u8> {

@@ -8,13 +8,13 @@
 
 mod diff;
 
-use std::collections::{HashMap, VecDeque};
-use std::io::Write as _;
+use std::collections::VecDeque;
 use std::ops::Range;
 
 pub(crate) use self::diff::diff;
 use crate::head::entry::{Item, Parser, write_number};
-use crate::head::parse_hex;
+use crate::head::page_map::PageMap;
+use crate::head::{hex_digits, parse_hex};
 
 /// What a record costs beside its text, in the log and in memory.
 const RECORD_BYTES: usize = 128;
@@ -61,7 +61,7 @@ struct Record {
 pub(crate) struct Journal {
     first: u64,
     records: VecDeque<Record>,
-    chains: HashMap<u64, Chain>,
+    chains: PageMap<Chain>,
     bytes: usize,
 }
 
@@ -142,7 +142,8 @@ impl Journal {
 pub(crate) fn write_part(page: u64, image: Option<&[u8]>, patches: &[u8], record: &mut Vec<u8>) {
     write_number(page, record);
     if let Some(entries) = image {
-        write!(record, "#{:08x}", crc32c::crc32c(entries)).expect("a vector accepts all bytes");
+        record.push(b'#');
+        record.extend(hex_digits(crc32c::crc32c(entries)));
     }
     record.extend_from_slice(patches);
     record.push(b';');

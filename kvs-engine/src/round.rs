@@ -95,7 +95,6 @@ impl<'a> Admission<'a> {
         streams.any(|stream| match stream {
             Content::Text(held) => has_groups(&held.value),
             Content::Collection(collection) => !collection.head.roots[1].is_empty(),
-            Content::Page(_) => false,
         })
     }
 }

@@ -69,12 +69,9 @@ pub(super) fn zadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
         return Ok(set.insert_all(&pairs).map(|()| Value::count(set.len()))?);
     }
     for (member, number) in pairs {
-        let old = set.score(member)?;
-        last = options.new_score(old, number)?;
-        if let Some(score) = last.filter(|score| Some(*score) != old) {
-            set.insert(member, score)?;
-            counted += i64::from(old.is_none() || options.counts_changes);
-        }
+        let [old, new] = set.update(member, |old| options.new_score(old, number))?;
+        counted += i64::from(new.is_some() && new != old && (old.is_none() || options.counts_changes));
+        last = new;
     }
     Ok(if options.adds { last.map_or(Value::Nil, Value::Double) } else { Value::Integer(counted) })
 }
@@ -109,14 +106,11 @@ impl Options {
     }
 
     /// The score that a member gets; `None` if a condition does not hold.
-    fn new_score(&self, old: Option<f64>, number: f64) -> Result<Option<f64>> {
-        let Some(old) = old else { return Ok((!self.only_existing).then_some(number)) };
+    fn new_score(&self, old: Option<f64>, number: f64) -> Option<f64> {
+        let Some(old) = old else { return (!self.only_existing).then_some(number) };
         let score = if self.adds { old + number } else { number };
-        if score.is_nan() && !self.only_new {
-            return Err(Failure::invalid("resulting score is not a number (NaN)"));
-        }
         let is_refused = self.only_new || self.only_higher && score <= old || self.only_lower && score >= old;
-        Ok((!is_refused).then_some(score))
+        (!is_refused).then_some(score)
     }
 }
 

@@ -68,7 +68,7 @@ fn check_tree(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind, order: Order
         let number = order.number(entry.label).ok_or_else(|| pages.damaged("a label is damaged"))?;
         let is_valid = match order {
             Order::Position => kind == Kind::List || small_names.insert(name.to_vec()),
-            Order::Hash => number == pages.hash(name),
+            Order::Hash => number == u128::from(pages.hash(name)),
             Order::Score => true,
             Order::StreamId => number <= head.last_id && unpack(name).is_some(),
             Order::Name => entry.value.and_then(Item::inline).is_none_or(|value| is_record(name, value)),

@@ -31,22 +31,20 @@ impl<'a, 's> Hash<'a, 's> {
 
     /// The value of a field.
     pub fn get(&mut self, field: &[u8]) -> Result<Option<Vec<u8>>> {
-        let Some((_, element)) = Names::of(&mut self.0).get(field)? else { return Ok(None) };
-        Ok(Some(self.0.pages.load(element.entry(0).value)?.into_owned()))
+        let Ok(element) = Names::of(&mut self.0).find(field)? else { return Ok(None) };
+        Ok(Some(self.0.pages.load(element.entry().value)?.into_owned()))
     }
 
     /// Sets a field, and returns whether it is new.
     pub fn insert(&mut self, field: &[u8], value: &[u8]) -> Result<bool> {
         self.0.check_length(field).and(self.0.check_length(value))?;
-        let Some((rank, old)) = Names::of(&mut self.0).get(field)? else {
-            Names::of(&mut self.0).add(field, Some(value))?;
-            return self.0.save().map(|()| true);
-        };
-        if !self.0.pages.is_equal(old.entry(0).value, value)? {
-            Names::of(&mut self.0).set_value(rank, old.entry(0), value)?;
-            self.0.save()?;
+        let found = Names::of(&mut self.0).find(field)?;
+        match &found {
+            Ok(old) if self.0.pages.is_equal(old.entry().value, value)? => return Ok(false),
+            Ok(old) => Names::of(&mut self.0).set_value(old, value)?,
+            Err(rank) => _ = Names::of(&mut self.0).add(*rank, field, Some(value))?,
         }
-        Ok(false)
+        self.0.save().map(|()| found.is_err())
     }
 
     /// Sets fields, and returns how many are new.

@@ -1,9 +1,9 @@
 //! Renames and copies keys of any type.
 
 use super::pages::{Pages, copied_id};
-use crate::draft::{Content, Draft, Held};
+use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::entry::{Entry, Item};
+use crate::head::entry::Entry;
 use crate::head::node::Node;
 use crate::head::{page_key, parse_head};
 use crate::kind::Kind;
@@ -44,14 +44,14 @@ pub fn copy(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
 
 /// Copies all pages below a node to the same numbers of another id.
 fn copy_pages(pages: &mut Pages<'_, '_>, node: &Node, new_id: u128) -> Result<()> {
-    for page in node.entries().flat_map(Entry::items).filter_map(Item::owned_page) {
+    for page in node.entries().flat_map(Entry::item_pages) {
         let copied = Held::new(pages.read(page)?, None);
         pages.draft.put_head(page_key(new_id, page), Some(copied))?;
     }
     for index in (0..node.len()).filter(|_| !node.is_leaf()) {
         let (page, child) = pages.child(node, index)?;
         copy_pages(pages, &child, new_id)?;
-        pages.draft.put_content(page_key(new_id, page), Some(Content::Page(child)))?;
+        pages.draft.put_node(new_id, page, Some(child))?;
     }
     Ok(())
 }

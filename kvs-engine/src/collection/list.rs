@@ -48,7 +48,7 @@ impl<'a, 's> List<'a, 's> {
             return Err(Error::WrongValue { reason: "index out of range" });
         }
         let old = self.0.tree(Order::Position).element(index)?;
-        if self.0.pages.is_equal(old.entry(0).name, value)? {
+        if self.0.pages.is_equal(old.entry().name, value)? {
             return Ok(());
         }
         let item = self.0.pages.store(value)?;

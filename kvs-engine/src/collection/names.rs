@@ -11,9 +11,10 @@ use std::sync::Arc;
 use super::opened::{Opened, result_bytes};
 use super::order::Order;
 use super::pages::{MAX_INLINE_BYTES, Pages};
-use super::tree::{MAX_NODE_BYTES, MIN_BULK_ELEMENTS, Target, Tree};
+use super::tree::{Element, Found, MAX_NODE_BYTES, MIN_BULK_ELEMENTS, Target, Tree};
 use crate::error::Result;
-use crate::head::entry::{Entry, Item};
+use crate::head::entry::{Entry, Item, Parser};
+use crate::head::hex_digits;
 use crate::head::node::Node;
 
 /// One call of a scan ends early after this many bytes, so that a scan can read long elements with any count.
@@ -33,17 +34,12 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         is_small(self.tree.root)
     }
 
-    pub(super) fn rank(&mut self, name: &[u8]) -> Result<Option<u64>> {
-        if self.is_small() {
-            let index = self.tree.root.entries().position(|entry| entry.name == Some(Item::Inline(name)));
-            return Ok(index.map(|index| index as u64));
+    pub(super) fn find(&mut self, name: &[u8]) -> Result<Found> {
+        if !self.is_small() {
+            return self.tree.find(self.tree.pages.hash(name).into(), name);
         }
-        Ok(self.tree.find(self.tree.pages.hash(name), name)?.ok())
-    }
-
-    /// The rank of a name, and a leaf with only its element.
-    pub(super) fn get(&mut self, name: &[u8]) -> Result<Option<(u64, Node)>> {
-        self.rank(name)?.map(|rank| Ok((rank, self.tree.element(rank)?))).transpose()
+        let index = self.tree.root.entries().position(|entry| entry.name == Some(Item::Inline(name)));
+        index.map_or(Ok(Err(self.tree.root.count())), |index| self.tree.element(index as u64).map(Ok))
     }
 
     /// Passes each of the distinct `names` that exists to `found`, with its index, its rank and its element.
@@ -55,7 +51,7 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         let names = names.iter().map(AsRef::as_ref);
         if !self.tree.prefers_visit(names.len() as u64) {
             return names.enumerate().try_for_each(|(index, name)| {
-                self.get(name)?.map_or(Ok(()), |(rank, leaf)| found(self.tree.pages, index, rank, leaf.entry(0)))
+                self.find(name)?.map_or(Ok(()), |element| found(self.tree.pages, index, element.rank, element.entry()))
             });
         }
         let (indexes, mut rank) = (names.zip(0..).collect::<HashMap<_, usize>>(), 0);
@@ -81,13 +77,13 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         mut stored: impl FnMut(&'n [u8], Item<'n>, V),
     ) -> Result<()> {
         self.tree.pages.ensure_id();
-        let hashed = |(name, value)| (u32::try_from(self.tree.pages.hash(name)).expect("32 bits"), name, value);
+        let hashed = |(name, value)| (self.tree.pages.hash(name), name, value);
         let mut elements: Vec<(u32, &[u8], V)> = elements.rev().map(hashed).collect();
         elements.sort_by(|one, other| (one.0, one.1).cmp(&(other.0, other.1)));
         elements.dedup_by(|one, other| (one.0, one.1) == (other.0, other.1));
         self.tree.insert_all(0, elements, |pages, (hash, name, value), leaf| {
-            let (label, item) = (hash_label(hash.into()), pages.store(name)?);
-            leaf.push(Entry::element(label.as_bytes(), item, value_of(&value).map(|it| pages.store(it)).transpose()?));
+            let (label, item) = (hex_digits(hash), pages.store(name)?);
+            leaf.push(Entry::element(&label, item, value_of(&value).map(|it| pages.store(it)).transpose()?));
             stored(name, item, value);
             Ok(())
         })?;
@@ -95,33 +91,32 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         Ok(())
     }
 
-    /// Adds a name that is missing, and returns its item.
-    pub(super) fn add<'n>(&mut self, name: &'n [u8], value: Option<&[u8]>) -> Result<Item<'n>> {
+    /// Adds a name for which [`find`](Self::find) has returned this rank, and returns its item.
+    pub(super) fn add<'n>(&mut self, mut rank: u64, name: &'n [u8], value: Option<&[u8]>) -> Result<Item<'n>> {
         let name_item = self.tree.pages.store(name)?;
         let entry = Entry::element(b"", name_item, value.map(|value| self.tree.pages.store(value)).transpose()?);
-        if self.is_small() && self.fits(None, entry) {
-            let rank = value.is_none().then(|| self.rank_among_integers(name)).flatten();
-            self.tree.insert(rank.unwrap_or(self.tree.root.count()), entry)?;
-        } else {
+        if self.is_small() {
+            if self.fits(None, entry) {
+                let rank = value.is_none().then(|| self.rank_among_integers(name)).flatten().unwrap_or(rank);
+                return self.tree.insert(rank, entry).map(|()| name_item);
+            }
             self.sort_by_hash()?;
-            let hash = self.tree.pages.hash(name);
-            let (Ok(rank) | Err(rank)) = self.tree.find(hash, name)?;
-            self.tree.insert(rank, Entry { label: hash_label(hash).as_bytes(), ..entry })?;
+            rank = self.find(name)?.map_or_else(|rank| rank, |equal| equal.rank);
         }
-        Ok(name_item)
+        self.tree.insert(rank, Entry { label: &hex_digits(self.tree.pages.hash(name)), ..entry }).map(|()| name_item)
     }
 
-    /// Changes the value of the element `old`, which has this rank.
-    pub(super) fn set_value(&mut self, mut rank: u64, old: Entry<'_>, value: &[u8]) -> Result<()> {
+    /// Changes the value of an element.
+    pub(super) fn set_value(&mut self, element: &Element, value: &[u8]) -> Result<()> {
+        let old = element.entry();
         let entry = Entry { value: Some(self.tree.pages.store(value)?), ..old };
         if self.is_small() && !self.fits(Some(old), entry) {
             self.sort_by_hash()?;
             let name = self.tree.pages.load(old.name)?;
-            let hash = self.tree.pages.hash(&name);
-            rank = self.tree.find(hash, &name)?.map_err(|_| self.tree.pages.damaged("a name is missing"))?;
-            return self.tree.replace(rank, Entry { label: hash_label(hash).as_bytes(), ..entry });
+            let sorted = self.find(&name)?.map_err(|_| self.tree.pages.damaged("a name is missing"))?;
+            return self.tree.replace(sorted.rank, Entry { label: sorted.entry().label, ..entry });
         }
-        self.tree.replace(rank, entry)?;
+        self.tree.replace(element.rank, entry)?;
         self.shrink();
         Ok(())
     }
@@ -129,14 +124,10 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
     /// Removes names, and returns how many existed.
     pub(super) fn remove_all(&mut self, names: &[impl AsRef<[u8]>]) -> Result<u64> {
         let mut ranks = Vec::new();
-        if let [name] = names {
-            ranks.extend(self.rank(name.as_ref())?);
-        } else {
-            self.find_all(names, |_, _, rank, _| {
-                ranks.push(rank);
-                Ok(())
-            })?;
-        }
+        self.find_all(names, |_, _, rank, _| {
+            ranks.push(rank);
+            Ok(())
+        })?;
         self.remove_ranks(ranks)
     }
 
@@ -195,18 +186,15 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
 
     /// Leaves the small form. The root may then be too long, until the next change splits it.
     fn sort_by_hash(&mut self) -> Result<()> {
-        if !self.is_small() {
-            return Ok(());
-        }
         let Tree { pages, root, .. } = &mut self.tree;
         pages.ensure_id();
         let mut elements = Vec::with_capacity(root.len());
         for entry in root.entries() {
             let name = pages.load(entry.name)?;
-            elements.push((hash_label(pages.hash(&name)), name, entry));
+            elements.push((hex_digits(pages.hash(&name)), name, entry));
         }
         elements.sort_unstable_by(|left, right| (&left.0, &left.1).cmp(&(&right.0, &right.1)));
-        let sorted = elements.iter().map(|(label, _, entry)| Entry { label: label.as_bytes(), ..*entry });
+        let sorted = elements.iter().map(|(label, _, entry)| Entry { label, ..*entry });
         **root = Arc::new(Node::new(0, sorted));
         Ok(())
     }
@@ -224,11 +212,7 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
 
 /// Whether the tree of names with this root has the small form.
 pub(super) fn is_small(root: &Node) -> bool {
-    root.is_leaf() && (root.is_empty() || root.label(0).is_empty())
-}
-
-fn hash_label(hash: u128) -> String {
-    format!("{hash:08x}")
+    root.is_leaf() && Parser(root.text_from(0)).label().is_none_or(<[u8]>::is_empty)
 }
 
 /// The number that a name spells, without a plus sign or leading zeros.

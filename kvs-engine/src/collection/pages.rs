@@ -10,16 +10,14 @@ use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
-use crate::draft::{Content, Draft, Held};
+use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
 use crate::head::entry::{Child, Item};
 use crate::head::node::Node;
-use crate::head::{Head, damaged, page_key, parse_page, trash_record};
+use crate::head::{Head, damaged, page_key, trash_record};
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(super) const MAX_INLINE_BYTES: usize = 512;
-/// A command walks the same few paths several times, so this many nodes are remembered.
-const MAX_RECENT_NODES: usize = 16;
 
 /// The pages of one collection in a draft.
 pub(super) struct Pages<'a, 's> {
@@ -27,8 +25,6 @@ pub(super) struct Pages<'a, 's> {
     id: u128,
     next_page: u64,
     is_trash: bool,
-    /// Some pages, with their nodes as the draft has them.
-    recent: Vec<(u64, Arc<Node>)>,
 }
 
 impl<'a, 's> Pages<'a, 's> {
@@ -38,7 +34,7 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     pub(super) fn of_trash(draft: &'a mut Draft<'s>, record: &Head) -> Self {
-        Self { draft, id: record.id, next_page: record.next_page, is_trash: true, recent: Vec::new() }
+        Self { draft, id: record.id, next_page: record.next_page, is_trash: true }
     }
 
     /// Records a change in the head. With nodes in pages, its revision becomes a random number of 17 digits. So a cache
@@ -53,7 +49,6 @@ impl<'a, 's> Pages<'a, 's> {
     pub(super) fn dispose(&mut self, head: &mut Head) {
         if self.id != 0 {
             self.draft.dispose(head);
-            self.recent.clear();
             (self.id, self.next_page, *head) = (0, 0, Head { revision: head.revision, ..Head::default() });
         }
     }
@@ -66,10 +61,10 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     /// The hash of a name. Its key is the upper half of the id, so clients can't choose names that collide.
-    pub(super) fn hash(&self, name: &[u8]) -> u128 {
+    pub(super) fn hash(&self, name: &[u8]) -> u32 {
         let mut hasher = SipHasher13::new_with_keys((self.id >> 64) as u64, 0);
         hasher.write(name);
-        u128::from(hasher.finish() >> 32)
+        (hasher.finish() >> 32) as u32
     }
 
     pub(super) fn allocate(&mut self) -> u64 {
@@ -80,12 +75,8 @@ impl<'a, 's> Pages<'a, 's> {
 
     /// The page number and the node of a branch's child.
     pub(super) fn child(&mut self, branch: &Node, index: usize) -> Result<(u64, Arc<Node>)> {
-        let Child { count, page } = branch.entry(index).child.expect("each entry of a branch has a child");
-        let node = match self.is_trash {
-            true => Some(Arc::new(parse_page(&self.read(page)?, self.id, page)?)),
-            false if page < self.next_page => self.node(page)?,
-            false => None,
-        };
+        let Child { count, page } = branch.child(index);
+        let node = if page < self.next_page { self.draft.node(self.id, page, self.is_trash)? } else { None };
         let node = node.ok_or_else(|| self.damaged_page(page, "is missing"))?;
         if node.height() + 1 != branch.height() || node.count() != count && !self.is_trash {
             return Err(self.damaged_page(page, "does not match its parent"));
@@ -93,29 +84,9 @@ impl<'a, 's> Pages<'a, 's> {
         Ok((page, node))
     }
 
-    /// Like [`child`](Self::child), for a caller that rewrites or frees the page.
-    pub(super) fn take_child(&mut self, branch: &Node, index: usize) -> Result<(u64, Node)> {
-        let (page, node) = self.child(branch, index)?;
-        Ok((page, Arc::unwrap_or_clone(node)))
-    }
-
-    pub(super) fn write_node(&mut self, page: u64, node: Node) -> Result<()> {
-        let node = Arc::new(node);
-        self.remember(page, Some(&node));
-        self.draft.put_content(self.key(page), Some(Content::Page(node)))
-    }
-
-    fn node(&mut self, page: u64) -> Result<Option<Arc<Node>>> {
-        if let Some((_, node)) = self.recent.iter().find(|(known, _)| *known == page) {
-            return Ok(Some(Arc::clone(node)));
-        }
-        self.draft.node(self.id, page).inspect(|node| self.remember(page, node.as_ref()))
-    }
-
-    fn remember(&mut self, page: u64, node: Option<&Arc<Node>>) {
-        let is_full = self.recent.len() >= MAX_RECENT_NODES;
-        self.recent.retain(|(known, _)| *known != page && !is_full);
-        self.recent.extend(node.map(|node| (page, Arc::clone(node))));
+    /// Stores or frees the page of a node.
+    pub(super) fn write_node(&mut self, page: u64, node: Option<Arc<Node>>) -> Result<()> {
+        self.draft.put_node(self.id, page, node)
     }
 
     /// The item for a name or a value. Writes long bytes to a new page.
@@ -124,7 +95,7 @@ impl<'a, 's> Pages<'a, 's> {
             return Ok(Item::Inline(bytes));
         }
         let page = self.allocate();
-        self.write(page, bytes.to_vec())?;
+        self.draft.put_head(self.key(page), Some(Held::new(bytes.to_vec(), None)))?;
         Ok(Item::Long { length: bytes.len() as u64, page, is_owner: true })
     }
 
@@ -144,8 +115,7 @@ impl<'a, 's> Pages<'a, 's> {
         Ok(item.is_some_and(|item| item.length() == bytes.len() as u64) && self.load(item)? == bytes)
     }
 
-    pub(super) fn free(&mut self, page: u64) -> Result<()> {
-        self.remember(page, None);
+    pub(super) fn free_item(&mut self, page: u64) -> Result<()> {
         self.draft.put_head(self.key(page), None)
     }
 
@@ -181,10 +151,6 @@ impl<'a, 's> Pages<'a, 's> {
     pub(super) fn read(&mut self, page: u64) -> Result<Vec<u8>> {
         let held = if page < self.next_page { self.draft.get(&self.key(page))? } else { None };
         held.map(|held| held.value).ok_or_else(|| self.damaged_page(page, "is missing"))
-    }
-
-    pub(super) fn write(&mut self, page: u64, text: Vec<u8>) -> Result<()> {
-        self.draft.put_head(self.key(page), Some(Held::new(text, None)))
     }
 
     pub(super) fn damaged(&self, reason: &str) -> Error {

@@ -17,28 +17,27 @@ pub(super) struct Records<'t, 'a, 's>(pub(super) &'t mut Opened<'a, 's>);
 
 impl<'a, 's> Records<'_, 'a, 's> {
     pub(super) fn get(&mut self, name: &[u8]) -> Result<Option<Vec<u8>>> {
-        let Ok(rank) = self.tree().find(0, name)? else { return Ok(None) };
-        let element = self.tree().element(rank)?;
-        Ok(Some(self.0.pages.load(element.entry(0).value)?.into_owned()))
+        let Ok(element) = self.tree().find(0, name)? else { return Ok(None) };
+        Ok(Some(self.0.pages.load(element.entry().value)?.into_owned()))
     }
 
     pub(super) fn put(&mut self, name: &[u8], value: &[u8]) -> Result<()> {
         let found = self.tree().find(0, name)?;
         let entry = Entry::element(b"", self.0.pages.store(name)?, Some(self.0.pages.store(value)?));
         match found {
-            Ok(rank) => self.tree().replace(rank, entry)?,
+            Ok(old) => self.tree().replace(old.rank, entry)?,
             Err(rank) => self.tree().insert(rank, entry)?,
         }
         self.0.save()
     }
 
     pub(super) fn remove(&mut self, name: &[u8]) -> Result<()> {
-        self.tree().find(0, name)?.map_or(Ok(()), |rank| self.remove_range(rank..rank + 1))
+        self.tree().find(0, name)?.map_or(Ok(()), |old| self.remove_range(old.rank..old.rank + 1))
     }
 
     /// Removes the records with these ascending names.
     pub(super) fn remove_all(&mut self, names: impl Iterator<Item = Vec<u8>>) -> Result<()> {
-        let ranks = names.filter_map(|name| self.tree().find(0, &name).map(std::result::Result::ok).transpose());
+        let ranks = names.filter_map(|name| self.tree().find(0, &name).map(|found| Some(found.ok()?.rank)).transpose());
         let ranks = ranks.collect::<Result<Vec<_>>>()?;
         self.tree().remove_all(&ranks)?;
         self.0.save_changes(ranks.len() as u64).map(drop)

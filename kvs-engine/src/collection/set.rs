@@ -26,7 +26,7 @@ impl<'a, 's> Set<'a, 's> {
 
     /// Whether the set has this member.
     pub fn contains(&mut self, member: &[u8]) -> Result<bool> {
-        Ok(Names::of(&mut self.0).rank(member)?.is_some())
+        Ok(Names::of(&mut self.0).find(member)?.is_ok())
     }
 
     /// Whether the set has each of these distinct members.
@@ -53,10 +53,8 @@ impl<'a, 's> Set<'a, 's> {
     /// Adds a member, and returns whether it is new.
     pub fn insert(&mut self, member: &[u8]) -> Result<bool> {
         self.0.check_length(member)?;
-        if self.contains(member)? {
-            return Ok(false);
-        }
-        Names::of(&mut self.0).add(member, None)?;
+        let Err(rank) = Names::of(&mut self.0).find(member)? else { return Ok(false) };
+        Names::of(&mut self.0).add(rank, member, None)?;
         self.0.save().map(|()| true)
     }
 

@@ -37,8 +37,8 @@ impl<'a, 's> SortedSet<'a, 's> {
 
     /// The score of a member.
     pub fn score(&mut self, member: &[u8]) -> Result<Option<f64>> {
-        let element = Names::of(&mut self.0).get(member)?;
-        element.map(|(_, element)| score_in_value(&self.0.pages, element.entry(0))).transpose()
+        let element = Names::of(&mut self.0).find(member)?.ok();
+        element.map(|element| score_in_value(&self.0.pages, element.entry())).transpose()
     }
 
     /// The scores of these distinct members.
@@ -73,36 +73,43 @@ impl<'a, 's> SortedSet<'a, 's> {
 
     /// Adds a member, or changes its score.
     pub fn insert(&mut self, member: &[u8], score: f64) -> Result<()> {
+        self.update(member, |_| Some(score)).map(drop)
+    }
+
+    /// Gives a member the score that `choose` returns for its old one, if any. Returns the old and the chosen score.
+    pub fn update(
+        &mut self,
+        member: &[u8],
+        choose: impl FnOnce(Option<f64>) -> Option<f64>,
+    ) -> Result<[Option<f64>; 2]> {
+        let found = Names::of(&mut self.0).find(member)?;
+        let old = found.as_ref().ok().map(|element| score_in_value(&self.0.pages, element.entry())).transpose()?;
+        let chosen = choose(old);
+        let Some(score) = chosen.filter(|_| chosen != old) else { return Ok([old, chosen]) };
         self.0.check_length(member)?;
         if score.is_nan() {
             return Err(Error::WrongValue { reason: "resulting score is not a number (NaN)" });
         }
         let label = score_label(score);
-        let old = Names::of(&mut self.0).get(member)?;
-        let name = match &old {
-            None => Names::of(&mut self.0).add(member, Some(label.as_bytes()))?,
-            Some((rank, element)) => {
-                let old = element.entry(0);
-                let old_score = score_in_value(&self.0.pages, old)?;
-                if old_score == score {
-                    return Ok(());
-                }
-                self.remove_score(member, old_score)?;
-                Names::of(&mut self.0).set_value(*rank, old, label.as_bytes())?;
-                old.name.expect("each entry of a leaf has a name")
+        old.into_iter().try_for_each(|old| self.remove_score(member, old))?;
+        let name = match &found {
+            Err(rank) => Names::of(&mut self.0).add(*rank, member, Some(label.as_bytes()))?,
+            Ok(element) => {
+                Names::of(&mut self.0).set_value(element, label.as_bytes())?;
+                element.entry().name.expect("each entry of a leaf has a name")
             }
         };
         let mut scores = self.0.tree(Order::Score);
-        let (Ok(rank) | Err(rank)) = scores.find(score_number(score), member)?;
+        let rank = scores.count_below(Target { number: Some(score_number(score)), name: Some(member) }, false)?;
         scores.insert(rank, Entry::element(label.as_bytes(), name.shared(), None))?;
-        self.0.save()
+        self.0.save().map(|()| [old, chosen])
     }
 
     /// Removes a member, and returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> Result<bool> {
-        let Some((rank, element)) = Names::of(&mut self.0).get(member)? else { return Ok(false) };
-        self.remove_score(member, score_in_value(&self.0.pages, element.entry(0))?)?;
-        Names::of(&mut self.0).remove_ranks(vec![rank])?;
+        let Ok(element) = Names::of(&mut self.0).find(member)? else { return Ok(false) };
+        self.remove_score(member, score_in_value(&self.0.pages, element.entry())?)?;
+        Names::of(&mut self.0).remove_ranks(vec![element.rank])?;
         self.0.save().map(|()| true)
     }
 
@@ -148,7 +155,8 @@ impl<'a, 's> SortedSet<'a, 's> {
     }
 
     fn rank_with_score(&mut self, member: &[u8], score: f64) -> Result<u64> {
-        self.0.tree(Order::Score).find(score_number(score), member)?.map_err(|_| trees_differ(&self.0.pages))
+        let found = self.0.tree(Order::Score).find(score_number(score), member)?;
+        found.map(|element| element.rank).map_err(|_| trees_differ(&self.0.pages))
     }
 
     /// Converts ranks in the tree of scores to the ranks of these members in the tree of names.
@@ -157,7 +165,7 @@ impl<'a, 's> SortedSet<'a, 's> {
         if !self.0.tree(Order::Hash).prefers_visit(count) {
             let convert = |rank| {
                 let (_, member) = self.position(rank)?;
-                Names::of(&mut self.0).rank(&member)?.ok_or_else(|| trees_differ(&self.0.pages))
+                Names::of(&mut self.0).find(&member)?.map(|it| it.rank).map_err(|_| trees_differ(&self.0.pages))
             };
             return ranks.map(convert).collect();
         }
@@ -177,8 +185,8 @@ impl<'a, 's> SortedSet<'a, 's> {
     /// The number of the score and the member at a rank, by which the tree of scores is sorted.
     fn position(&mut self, rank: u64) -> Result<(u128, Vec<u8>)> {
         let element = self.0.tree(Order::Score).element(rank)?;
-        let score = score_in(&self.0.pages, element.entry(0).label)?;
-        Ok((score_number(score), name_of(&mut self.0.pages, element.entry(0))?))
+        let score = score_in(&self.0.pages, element.entry().label)?;
+        Ok((score_number(score), name_of(&mut self.0.pages, element.entry())?))
     }
 
     fn remove_score(&mut self, member: &[u8], score: f64) -> Result<()> {

@@ -67,12 +67,12 @@ impl Sweep {
             };
             let last = node.split_off(index);
             if !last.is_leaf() {
-                path.push(pages.take_child(&last, 0)?.1);
+                let (page, child) = pages.child(&last, 0)?;
+                pages.write_node(page, None)?;
+                path.push(Arc::unwrap_or_clone(child));
             }
-            for page in last.entry(0).owned_pages() {
-                pages.free(page)?;
-                freed += 1;
-            }
+            last.entry(0).item_pages().try_for_each(|page| pages.free_item(page))?;
+            freed += last.entry(0).owned_pages().count();
         }
         path.into_iter().try_for_each(|node| pages.trash(node))
     }

@@ -38,6 +38,22 @@ pub(super) struct Target<'a> {
     pub(super) name: Option<&'a [u8]>,
 }
 
+/// An element, as it was when it was found.
+pub(super) struct Element {
+    pub(super) rank: u64,
+    leaf: Arc<Node>,
+    index: usize,
+}
+
+impl Element {
+    pub(super) fn entry(&self) -> Entry<'_> {
+        self.leaf.entry(self.index)
+    }
+}
+
+/// An element, or else the rank at which to insert it.
+pub(super) type Found = std::result::Result<Element, u64>;
+
 /// Receives elements in order, and returns whether to continue.
 pub(super) type Visitor<'v, 'a, 's> = dyn FnMut(&mut Pages<'a, 's>, Entry<'_>) -> Result<bool> + 'v;
 
@@ -51,15 +67,51 @@ pub(super) struct Tree<'t, 'a, 's> {
 impl<'a, 's> Tree<'_, 'a, 's> {
     /// The number of elements before the target, or before its end if `includes_equal` is set.
     pub(super) fn count_below(&mut self, target: Target<'_>, includes_equal: bool) -> Result<u64> {
-        Ok(Search { pages: self.pages, order: self.order, target, includes_equal, is_found: false }.rank(self.root)?.0)
+        Ok(self.search(target, includes_equal)?.map_or_else(|rank| rank, |last| last.rank + 1))
     }
 
-    /// The rank of the element with this label and name, or else the rank at which to insert it.
-    pub(super) fn find(&mut self, number: u128, name: &[u8]) -> Result<std::result::Result<u64, u64>> {
-        let target = Target { number: Some(number), name: Some(name) };
-        let search = Search { pages: self.pages, order: self.order, target, includes_equal: true, is_found: false };
-        let (rank, is_found) = search.rank(self.root)?;
-        Ok(rank.checked_sub(1).filter(|_| is_found).ok_or(rank))
+    /// The element with this label and name.
+    pub(super) fn find(&mut self, number: u128, name: &[u8]) -> Result<Found> {
+        self.search(Target { number: Some(number), name: Some(name) }, true)
+    }
+
+    /// Like [`count_below`](Self::count_below), but returns the last counted element if it equals the target.
+    fn search(&mut self, target: Target<'_>, includes_equal: bool) -> Result<Found> {
+        let (mut node, mut rank) = (Arc::clone(self.root), 0);
+        loop {
+            let (mut low, mut high, mut is_equal) = (0, node.len(), false);
+            while low < high {
+                let middle = low.midpoint(high);
+                match self.compare(&node, middle, &target)? {
+                    Ordering::Less => (low, is_equal) = (middle + 1, false),
+                    Ordering::Equal if includes_equal => (low, is_equal) = (middle + 1, true),
+                    _ => high = middle,
+                }
+            }
+            let Some(index) = low.checked_sub(1) else { return Ok(Err(rank)) };
+            rank += node.ranks(index).start;
+            if node.is_leaf() {
+                return Ok(if is_equal { Ok(Element { rank, leaf: node, index }) } else { Err(rank + 1) });
+            }
+            (_, node) = self.pages.child(&node, index)?;
+        }
+    }
+
+    /// Compares the first element of an entry with the target.
+    #[inline]
+    fn compare(&mut self, node: &Node, index: usize, target: &Target<'_>) -> Result<Ordering> {
+        let number = self.order.number_at(node, index).ok_or_else(|| self.pages.damaged("a label is damaged"))?;
+        match (target.number.map_or(Ordering::Equal, |target| number.cmp(&target)), target.name) {
+            (Ordering::Equal, Some(name)) => self.compare_name(node, index, name),
+            (ordering, _) => Ok(ordering),
+        }
+    }
+
+    fn compare_name(&mut self, node: &Node, index: usize, name: &[u8]) -> Result<Ordering> {
+        match node.entry(index).name {
+            None => self.pages.child(node, index).and_then(|(_, child)| self.compare_name(&child, 0, name)),
+            own => Ok((*self.pages.load(own)?).cmp(name)),
+        }
     }
 
     /// Whether a visit of all elements costs less than this many searches.
@@ -71,14 +123,16 @@ impl<'a, 's> Tree<'_, 'a, 's> {
         visit(self.pages, self.root, ranks, visitor).map(drop)
     }
 
-    /// A leaf with only the element of this rank.
-    pub(super) fn element(&mut self, rank: u64) -> Result<Node> {
-        let mut leaf = Node::default();
-        self.visit(rank..rank.saturating_add(1), &mut |_, entry| {
-            leaf.push(entry);
-            Ok(false)
-        })?;
-        if leaf.is_empty() { Err(self.pages.damaged("an element is missing")) } else { Ok(leaf) }
+    pub(super) fn element(&mut self, rank: u64) -> Result<Element> {
+        let (mut node, mut rest) = (Arc::clone(self.root), rank);
+        while let Some(index) = Some(node.index_of(rest)).filter(|index| *index < node.len()) {
+            if node.is_leaf() {
+                return Ok(Element { rank, leaf: node, index });
+            }
+            rest -= node.ranks(index).start;
+            (_, node) = self.pages.child(&node, index)?;
+        }
+        Err(self.pages.damaged("an element is missing"))
     }
 
     pub(super) fn insert(&mut self, rank: u64, new: Entry<'_>) -> Result<()> {
@@ -129,81 +183,32 @@ impl<'a, 's> Tree<'_, 'a, 's> {
             Order::Position | Order::StreamId if ranks.start == 0 => Place::Front,
             _ => Place::Anywhere,
         };
-        self.edit(place, |editor, root| editor.splice(root, ranks, new))
+        self.edit(place, |editor, root| editor.splice(root, ranks, new).map(drop))
     }
 
     /// Changes the tree, and then splits or lowers its root.
     fn edit(
         &mut self,
         place: Place,
-        change: impl FnOnce(&mut Editor<'_, 'a, 's>, &mut Node) -> Result<()>,
+        change: impl FnOnce(&mut Editor<'_, 'a, 's>, &mut Arc<Node>) -> Result<()>,
     ) -> Result<()> {
-        let (mut editor, root) = (Editor { pages: self.pages, order: self.order, place }, Arc::make_mut(self.root));
+        let (mut editor, root) = (Editor { pages: self.pages, order: self.order, place }, &mut *self.root);
         change(&mut editor, root)?;
         while root.bytes() > if root.is_leaf() { MAX_NODE_BYTES } else { MAX_ROOT_BRANCH_BYTES } && root.len() > 1 {
-            *root = editor.write(mem::take(root), Vec::new())?;
+            *root = Arc::new(editor.write(Arc::unwrap_or_clone(mem::take(root)), Vec::new())?);
         }
         while !root.is_leaf() && root.len() == 1 {
             let (page, child) = self.pages.child(root, 0)?;
             if !child.is_leaf() && child.len() > 1 && child.bytes() > MAX_ROOT_BRANCH_BYTES / 2 {
                 break;
             }
-            self.pages.free(page)?;
-            *root = Arc::unwrap_or_clone(child);
+            self.pages.write_node(page, None)?;
+            *root = child;
         }
         if root.is_empty() {
-            *root = Node::default();
+            *root = Arc::default();
         }
         Ok(())
-    }
-}
-
-/// One search from the root to a leaf.
-struct Search<'t, 'a, 's> {
-    pages: &'t mut Pages<'a, 's>,
-    order: Order,
-    target: Target<'t>,
-    includes_equal: bool,
-    /// Whether a compared element was equal to the target.
-    is_found: bool,
-}
-
-impl Search<'_, '_, '_> {
-    /// The number of elements below the target, and whether an element was equal to it.
-    fn rank(mut self, root: &Node) -> Result<(u64, bool)> {
-        Ok((self.count_below(root)?, self.is_found))
-    }
-
-    fn count_below(&mut self, node: &Node) -> Result<u64> {
-        let (mut low, mut high) = (0, node.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            let ordering = self.compare(node, middle)?;
-            self.is_found |= ordering.is_eq();
-            if ordering.is_lt() || (ordering.is_eq() && self.includes_equal) {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        if node.is_leaf() || low == 0 {
-            return Ok(low as u64);
-        }
-        let (_, child) = self.pages.child(node, low - 1)?;
-        Ok(node.ranks(low - 1).start + self.count_below(&child)?)
-    }
-
-    /// Compares the first element of an entry with the target.
-    fn compare(&mut self, node: &Node, index: usize) -> Result<Ordering> {
-        let number = self.order.number(node.label(index)).ok_or_else(|| self.pages.damaged("a label is damaged"))?;
-        let ordering = self.target.number.map_or(Ordering::Equal, |target| number.cmp(&target));
-        let Some(name) = self.target.name.filter(|_| ordering.is_eq()) else { return Ok(ordering) };
-        let entry = node.entry(index);
-        if entry.name.is_some() {
-            return Ok((*self.pages.load(entry.name)?).cmp(name));
-        }
-        let (_, child) = self.pages.child(node, index)?;
-        self.compare(&child, 0)
     }
 }
 
@@ -216,43 +221,44 @@ struct Editor<'t, 'a, 's> {
 
 impl Editor<'_, '_, '_> {
     /// Replaces the elements at `ranks` by those of a leaf. Unless it is empty, the range has at most one element.
-    /// Afterwards, the node itself may have any size, and is not written yet.
-    fn splice(&mut self, node: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
-        if node.is_leaf() { self.splice_leaf(node, ranks, new) } else { self.splice_branch(node, ranks, new) }
+    /// Afterwards, the node itself may have any size, and is not written yet. Returns whether it has changed.
+    fn splice(&mut self, node: &mut Arc<Node>, ranks: Range<u64>, new: &Node) -> Result<bool> {
+        if node.is_leaf() {
+            return self.splice_leaf(Arc::make_mut(node), ranks, new).map(|()| true);
+        }
+        // A single element is freed at once, so that a pop leaves no trash.
+        if ranks.end - ranks.start > 1 {
+            return self.remove_from_branch(Arc::make_mut(node), ranks).map(|()| true);
+        }
+        let index = node.index_of(ranks.start).min(node.len() - 1);
+        let (part, (page, mut child)) = (within(&ranks, &node.ranks(index)), self.pages.child(node, index)?);
+        let keeps_first = part.start > 0;
+        Ok(self.splice(&mut child, part, new)? && self.replace_child(node, index, (page, child), keeps_first)?)
     }
 
     fn splice_leaf(&mut self, leaf: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
         let indexes = leaf.index_of(ranks.start)..leaf.index_of(ranks.end);
-        for page in indexes.clone().flat_map(|index| leaf.entry(index).owned_pages()) {
-            if !new.entries().flat_map(Entry::owned_pages).any(|kept| kept == page) {
-                self.pages.free(page)?;
-            }
+        for index in indexes.clone() {
+            let is_dropped = |page: &u64| !new.entries().flat_map(Entry::item_pages).any(|kept| kept == *page);
+            leaf.entry(index).item_pages().filter(is_dropped).try_for_each(|page| self.pages.free_item(page))?;
         }
         leaf.splice(indexes, new);
         Ok(())
     }
 
-    fn splice_branch(&mut self, branch: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
-        let first = branch.index_of(ranks.start).min(branch.len() - 1);
-        let indexes = first..branch.index_of(ranks.end.saturating_sub(1)).max(first) + 1;
+    fn remove_from_branch(&mut self, branch: &mut Node, ranks: Range<u64>) -> Result<()> {
+        let indexes = branch.index_of(ranks.start)..branch.index_of(ranks.end - 1) + 1;
         let (mut kept, mut pages) = (Node::new(branch.height() - 1, None), Vec::new());
         let mut removed = Node::new(branch.height(), None);
         for index in indexes.clone() {
             let part = within(&ranks, &branch.ranks(index));
-            // A single element is freed at once, so that a pop leaves no trash.
-            if ranks.end - ranks.start > 1
-                && part.end - part.start == branch.ranks(index).end - branch.ranks(index).start
-            {
+            if part.end - part.start == branch.child(index).count {
                 removed.push(branch.entry(index));
                 continue;
             }
-            let (page, mut child) = self.pages.take_child(branch, index)?;
-            self.splice(&mut child, part, new)?;
-            if kept.is_empty() {
-                kept = child
-            } else {
-                kept.append(&child)
-            }
+            let (page, mut child) = self.pages.child(branch, index)?;
+            self.splice(&mut child, part, &Node::default())?;
+            kept.append(&child);
             pages.push(page);
         }
         self.pages.trash(removed)?;
@@ -260,23 +266,50 @@ impl Editor<'_, '_, '_> {
     }
 
     /// Removes elements from a node whose first element has the rank `first`.
-    fn remove_all(&mut self, node: &mut Node, mut ranks: &[u64], first: u64) -> Result<()> {
+    fn remove_all(&mut self, node: &mut Arc<Node>, mut ranks: &[u64], first: u64) -> Result<()> {
         // Removing from the end keeps the lower ranks valid.
         while let Some(last) = ranks.last().map(|rank| rank - first) {
             if node.is_leaf() {
-                self.splice_leaf(node, last..last + 1, &Node::default())?;
+                self.splice_leaf(Arc::make_mut(node), last..last + 1, &Node::default())?;
                 ranks = &ranks[..ranks.len() - 1];
                 continue;
             }
             let index = node.index_of(last);
             let start = first + node.ranks(index).start;
             let (lower, of_child) = ranks.split_at(ranks.partition_point(|rank| *rank < start));
-            let (page, mut child) = self.pages.take_child(node, index)?;
+            let (page, mut child) = self.pages.child(node, index)?;
             self.remove_all(&mut child, of_child, start)?;
-            self.replace_children(node, index..index + 1, child, vec![page])?;
+            self.replace_child(node, index, (page, child), of_child[0] > start)?;
             ranks = lower;
         }
         Ok(())
+    }
+
+    /// Writes a changed child, and returns whether that changes its branch. Usually, only the digits of a count differ.
+    /// `keeps_first` means that the child has the same first element.
+    fn replace_child(
+        &mut self,
+        branch: &mut Arc<Node>,
+        index: usize,
+        (page, child): (u64, Arc<Node>),
+        keeps_first: bool,
+    ) -> Result<bool> {
+        let (old, count) = (branch.ranks(index), child.count());
+        let fits = !child.is_empty() && !self.must_merge(&child) && child.bytes() <= MAX_NODE_BYTES;
+        let has_same_separator = || self.order.separator(&child) == Entry { child: None, ..branch.entry(index) };
+        if !(fits && (keeps_first || self.order == Order::Position || has_same_separator())) {
+            self.replace_children(Arc::make_mut(branch), index..index + 1, Arc::unwrap_or_clone(child), vec![page])?;
+            return Ok(true);
+        }
+        let has_other_count = count != old.end - old.start;
+        if has_other_count {
+            Arc::make_mut(branch).set_count(index, count);
+        }
+        self.pages.write_node(page, Some(child)).map(|()| has_other_count)
+    }
+
+    fn must_merge(&self, node: &Node) -> bool {
+        !node.is_empty() && node.bytes() < MIN_NODE_BYTES && self.place == Place::Anywhere
     }
 
     /// Replaces the children at `indexes`, which had `pages`, by nodes with the entries of `kept`.
@@ -287,7 +320,7 @@ impl Editor<'_, '_, '_> {
         mut kept: Node,
         mut pages: Vec<u64>,
     ) -> Result<()> {
-        if !kept.is_empty() && kept.bytes() < MIN_NODE_BYTES && self.place == Place::Anywhere {
+        if self.must_merge(&kept) {
             pages.extend(self.merge_neighbor(branch, &mut indexes, &mut kept)?);
         }
         branch.splice(indexes, &self.write(kept, pages)?);
@@ -305,7 +338,7 @@ impl Editor<'_, '_, '_> {
         } else {
             return Ok(None);
         };
-        let (page, neighbor) = self.pages.take_child(branch, neighbor)?;
+        let (page, neighbor) = self.pages.child(branch, neighbor)?;
         node.splice(at..at, &neighbor);
         Ok(Some(page))
     }
@@ -319,9 +352,9 @@ impl Editor<'_, '_, '_> {
         for (index, part) in parts.into_iter().enumerate() {
             let page = old_pages.pop_if(|_| index >= first_old).unwrap_or_else(|| self.pages.allocate());
             branch.push(Entry { child: Some(Child { count: part.count(), page }), ..self.order.separator(&part) });
-            self.pages.write_node(page, part)?;
+            self.pages.write_node(page, Some(Arc::new(part)))?;
         }
-        old_pages.into_iter().try_for_each(|page| self.pages.free(page))?;
+        old_pages.into_iter().try_for_each(|page| self.pages.write_node(page, None))?;
         Ok(branch)
     }
 }

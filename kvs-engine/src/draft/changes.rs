@@ -1,26 +1,39 @@
-//! Defines `Changes`, the changed keys of a draft, with an undo log for nested savepoints. A request of a round is the
-//! outermost savepoint; a transaction, a script and a command are inside of it.
+//! Defines `Changes`, the changed keys and nodes of a draft, with undo logs for nested savepoints. A request of a round
+//! is the outermost savepoint; a transaction, a script and a command are inside of it.
 //!
-//! Invariant: from the start of a savepoint on, the undo log has one entry for each key that was changed in the
-//! savepoint. So its size does not depend on how often a key changes.
+//! Invariant: from the start of a savepoint on, the undo logs have one entry for each key and node that was changed in
+//! the savepoint. So their size does not depend on how often a key changes.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
 use super::content::{Content, ContentChange};
 use crate::database::is_internal;
+use crate::head::node::Node;
+use crate::head::page_map::PageMap;
 
-/// The new content of a key; `None` removes the key.
-struct Version {
-    content: Option<Content>,
+/// About the length of a page's key.
+const PAGE_KEY_BYTES: usize = 46;
+
+/// The new content of a key or of a page; `None` removes it.
+pub(super) struct Version<T = Content> {
+    pub(super) content: Option<T>,
+    /// The size of the key and the content.
+    bytes: usize,
     /// The number of savepoints that had begun when it was written.
     written_at: u64,
 }
 
+/// The changed nodes of one collection. Pages of long items are ordinary keys.
+pub(super) type Nodes = PageMap<Version<Arc<Node>>>;
+/// The id of a collection, a page, and its earlier version.
+type NodeUndo = (u128, u64, Option<Version<Arc<Node>>>);
+
 /// Where a savepoint began.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Savepoint {
     undo_length: usize,
+    node_undo_length: usize,
     /// The number of the enclosing savepoint.
     outer: u64,
 }
@@ -30,6 +43,9 @@ pub(super) struct Changes {
     keys: BTreeMap<Vec<u8>, Version>,
     /// The earlier version of each key; `None` if the key was unchanged.
     undo: Vec<(Vec<u8>, Option<Version>)>,
+    /// By the id of their collection.
+    nodes: BTreeMap<u128, Nodes>,
+    node_undo: Vec<NodeUndo>,
     /// The keys of [`set_for_request`](Self::set_for_request).
     request_keys: Vec<Vec<u8>>,
     /// The numbers of the latest savepoint, of the innermost open one, and of the request; 0 for none.
@@ -47,6 +63,11 @@ impl Changes {
         self.keys.get(key).map(|version| &version.content)
     }
 
+    /// Like [`get`](Self::get), for the page of a node.
+    pub(super) fn node(&self, id: u128, page: u64) -> Option<&Option<Arc<Node>>> {
+        self.nodes.get(&id)?.get(&page).map(|version| &version.content)
+    }
+
     /// The changed keys that exist.
     pub(super) fn stored_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.keys.iter().filter(|(_, version)| version.content.is_some()).map(|(key, _)| &key[..])
@@ -60,9 +81,9 @@ impl Changes {
         self.request_bytes
     }
 
-    /// The size of the keys and values that were changed in a savepoint, in bytes.
+    /// The size of the keys and values that were changed in a savepoint, in bytes. Nodes are left out.
     pub(super) fn bytes_since(&self, savepoint: Savepoint) -> usize {
-        self.undo[savepoint.undo_length..].iter().map(|(key, _)| bytes_of(key.len(), &self.keys[key])).sum()
+        self.undo[savepoint.undo_length..].iter().map(|(key, _)| self.keys[key].bytes).sum()
     }
 
     /// The keys of clients that were changed in a savepoint, in order. Each comes with whether it existed before; `None`
@@ -73,35 +94,46 @@ impl Changes {
     }
 
     pub(super) fn set(&mut self, key: Vec<u8>, content: Option<Content>) {
-        let version = Version { content, written_at: self.latest };
-        let undo_key = (self.innermost > 0).then(|| key.clone());
-        let old = self.replace(key, Some(version));
-        if let Some(key) = undo_key.filter(|_| precedes(old.as_ref(), self.innermost)) {
+        let old = self.replace(&key, Some(version_of(&key, content, self.latest)));
+        if precedes(old.as_ref(), self.innermost) {
             self.undo.push((key, old));
+        }
+    }
+
+    pub(super) fn set_node(&mut self, id: u128, page: u64, content: Option<Arc<Node>>) {
+        let bytes = PAGE_KEY_BYTES + content.as_deref().map_or(0, Node::bytes);
+        let old = self.replace_node(id, page, Some(Version { content, bytes, written_at: self.latest }));
+        if precedes(old.as_ref(), self.innermost) {
+            self.node_undo.push((id, page, old));
         }
     }
 
     /// Sets a key that is unchanged so far. Only the undoing of the whole request undoes this change.
     pub(super) fn set_for_request(&mut self, key: Vec<u8>, content: Option<Content>) {
-        self.request_keys.push(key.clone());
-        self.replace(key, Some(Version { content, written_at: self.request }));
+        self.replace(&key, Some(version_of(&key, content, self.request)));
+        self.request_keys.push(key);
     }
 
     pub(super) fn begin(&mut self) -> Savepoint {
         self.latest += 1;
-        Savepoint { undo_length: self.undo.len(), outer: std::mem::replace(&mut self.innermost, self.latest) }
+        let outer = std::mem::replace(&mut self.innermost, self.latest);
+        Savepoint { undo_length: self.undo.len(), node_undo_length: self.node_undo.len(), outer }
     }
 
     /// Ends the innermost savepoint, whose changes then belong to the enclosing one.
-    pub(super) fn keep(&mut self, Savepoint { undo_length, outer }: Savepoint) {
+    pub(super) fn keep(&mut self, Savepoint { undo_length, node_undo_length, outer }: Savepoint) {
         self.undo.extract_if(undo_length.., |(_, old)| !precedes(old.as_ref(), outer)).for_each(drop);
+        self.node_undo.extract_if(node_undo_length.., |(.., old)| !precedes(old.as_ref(), outer)).for_each(drop);
         self.innermost = outer;
     }
 
     /// Ends a savepoint and all savepoints inside of it, and undoes their changes.
-    pub(super) fn roll_back(&mut self, Savepoint { undo_length, outer }: Savepoint) {
+    pub(super) fn roll_back(&mut self, Savepoint { undo_length, node_undo_length, outer }: Savepoint) {
         for (key, old) in self.undo.split_off(undo_length).into_iter().rev() {
-            self.replace(key, old);
+            self.replace(&key, old);
+        }
+        for (id, page, old) in self.node_undo.split_off(node_undo_length).into_iter().rev() {
+            self.replace_node(id, page, old);
         }
         self.innermost = outer;
     }
@@ -121,52 +153,52 @@ impl Changes {
 
     pub(super) fn keep_request(&mut self) {
         self.undo.clear();
+        self.node_undo.clear();
         self.request_keys.clear();
     }
 
     pub(super) fn roll_back_request(&mut self) {
-        self.roll_back(Savepoint { undo_length: 0, outer: 0 });
+        self.roll_back(Savepoint::default());
         for key in std::mem::take(&mut self.request_keys) {
-            self.replace(key, None);
+            self.replace(&key, None);
         }
     }
 
-    /// The changes in ascending key order.
-    pub(super) fn into_sorted(self) -> impl Iterator<Item = ContentChange> {
-        self.keys.into_iter().map(|(key, version)| (key, version.content))
+    /// The changed keys in ascending order, and the changed nodes.
+    pub(super) fn into_parts(self) -> (impl Iterator<Item = ContentChange>, BTreeMap<u128, Nodes>) {
+        (self.keys.into_iter().map(|(key, version)| (key, version.content)), self.nodes)
     }
 
     /// Stores or forgets the version of a key, and updates the sizes. Returns the earlier version.
-    fn replace(&mut self, key: Vec<u8>, new: Option<Version>) -> Option<Version> {
-        let (key_bytes, request) = (key.len(), self.request);
-        let sizes = |version: &Option<Version>| {
-            let bytes = version.as_ref().map_or(0, |version| bytes_of(key_bytes, version));
-            (bytes, if precedes(version.as_ref(), request) { 0 } else { bytes })
-        };
-        let added = sizes(&new);
-        let old = match (self.keys.entry(key), new) {
-            (Entry::Occupied(mut entry), Some(new)) => Some(entry.insert(new)),
-            (Entry::Occupied(entry), None) => Some(entry.remove()),
-            (Entry::Vacant(entry), Some(new)) => {
-                entry.insert(new);
-                None
-            }
-            (Entry::Vacant(_), None) => None,
-        };
-        let removed = sizes(&old);
-        self.bytes = self.bytes + added.0 - removed.0;
-        self.request_bytes = self.request_bytes + added.1 - removed.1;
-        old
+    fn replace(&mut self, key: &[u8], new: Option<Version>) -> Option<Version> {
+        new.as_ref().inspect(|new| self.count(new, usize::wrapping_add));
+        let old = if let Some(new) = new { self.keys.insert(key.to_vec(), new) } else { self.keys.remove(key) };
+        old.inspect(|old| self.count(old, usize::wrapping_sub))
+    }
+
+    fn replace_node(&mut self, id: u128, page: u64, new: Option<Version<Arc<Node>>>) -> Option<Version<Arc<Node>>> {
+        new.as_ref().inspect(|new| self.count(new, usize::wrapping_add));
+        let nodes = self.nodes.entry(id).or_default();
+        let old = if let Some(new) = new { nodes.insert(page, new) } else { nodes.remove(&page) };
+        old.inspect(|old| self.count(old, usize::wrapping_sub))
+    }
+
+    /// Adds a version to the sizes, or subtracts it.
+    fn count<T>(&mut self, version: &Version<T>, change: impl Fn(usize, usize) -> usize) {
+        self.bytes = change(self.bytes, version.bytes);
+        if !precedes(Some(version), self.request) {
+            self.request_bytes = change(self.request_bytes, version.bytes);
+        }
     }
 }
 
-/// Whether a key had this version before a savepoint began.
-fn precedes(version: Option<&Version>, savepoint: u64) -> bool {
+/// Whether a key or a page had this version before a savepoint began.
+fn precedes<T>(version: Option<&Version<T>>, savepoint: u64) -> bool {
     version.map_or(0, |version| version.written_at) < savepoint
 }
 
-fn bytes_of(key_bytes: usize, version: &Version) -> usize {
-    key_bytes + version.content.as_ref().map_or(0, Content::bytes)
+fn version_of(key: &[u8], content: Option<Content>, written_at: u64) -> Version {
+    Version { bytes: key.len() + content.as_ref().map_or(0, Content::bytes), content, written_at }
 }
 
 #[cfg(test)]
@@ -175,17 +207,28 @@ mod tests {
 
     use super::*;
     use crate::draft::source::Held;
+    use crate::head::entry::{Entry, Item};
 
     /// The length of the value of each key.
     type Model = BTreeMap<u8, usize>;
 
-    /// Sets keys in nested savepoints, some of which are undone. Returns the keys that stay changed.
+    fn node_of(bytes: usize) -> Arc<Node> {
+        Arc::new(Node::new(0, [Entry::element(b"", Item::Inline(&vec![0; bytes]), None)]))
+    }
+
+    /// The size of a key and its node.
+    fn size_of_both(bytes: usize) -> usize {
+        1 + bytes + PAGE_KEY_BYTES + node_of(bytes).bytes()
+    }
+
+    /// Sets keys and nodes in nested savepoints, some of which are undone. Returns the keys that stay changed.
     fn change(changes: &mut Changes, model: &mut Model, random: &mut fastrand::Rng, depth: u32) -> BTreeSet<u8> {
         let mut changed = BTreeSet::new();
         for _ in 0..random.u32(..5) {
             if depth == 0 || random.bool() {
                 let (key, bytes) = (random.u8(..6), random.usize(..100));
                 changes.set(vec![key], Some(Held::new(vec![0; bytes], None).into()));
+                changes.set_node(u128::from(key % 2), key.into(), Some(node_of(bytes)));
                 model.insert(key, bytes);
                 changed.insert(key);
                 continue;
@@ -211,7 +254,7 @@ mod tests {
             let before = model.clone();
             changes.begin_request();
             let changed = change(&mut changes, &mut model, &mut random, 3);
-            assert_eq!(changes.request_bytes(), changed.iter().map(|key| 1 + model[key]).sum::<usize>());
+            assert_eq!(changes.request_bytes(), changed.iter().map(|key| size_of_both(model[key])).sum::<usize>());
             if random.bool() {
                 assert_eq!(Vec::from_iter(changes.of_request().iter().map(|(key, _)| key[0])), Vec::from_iter(changed));
                 changes.keep_request();
@@ -219,9 +262,13 @@ mod tests {
                 changes.roll_back_request();
                 model = before;
             }
-            let lengths = changes.keys.iter().map(|(key, version)| (key[0], bytes_of(0, version)));
+            let lengths = changes.keys.iter().map(|(key, version)| (key[0], version.content.as_ref().unwrap().bytes()));
             assert_eq!(lengths.collect::<Model>(), model);
-            assert_eq!(changes.bytes(), model.len() + model.values().sum::<usize>());
+            assert_eq!(changes.bytes(), model.values().copied().map(size_of_both).sum::<usize>());
+            for key in 0..6 {
+                let node = changes.node(u128::from(key % 2), key.into());
+                assert_eq!(node.cloned().flatten(), model.get(&key).copied().map(node_of));
+            }
         }
     }
 }

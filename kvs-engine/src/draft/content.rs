@@ -1,12 +1,10 @@
-//! Defines `Content`, what a draft holds under a key: text as the store has it, or a parsed part of a collection.
+//! Defines `Content`, what a draft holds under a key: text as the store has it, or the parsed head of a collection.
 //! Contents are shared and never change, so a draft keeps an earlier one without a copy.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use super::source::Held;
 use crate::head::Head;
-use crate::head::node::Node;
 use crate::kind::Kind;
 
 /// A key and its new content; `None` removes the key.
@@ -24,7 +22,6 @@ pub(crate) struct Collection {
 pub(crate) enum Content {
     Text(Rc<Held>),
     Collection(Rc<Collection>),
-    Page(Arc<Node>),
 }
 
 impl Content {
@@ -32,7 +29,6 @@ impl Content {
         match self {
             Self::Text(held) => held.kind,
             Self::Collection(collection) => collection.kind,
-            Self::Page(_) => Kind::String,
         }
     }
 
@@ -40,7 +36,6 @@ impl Content {
         match self {
             Self::Text(held) => held.expires_at,
             Self::Collection(collection) => collection.expires_at,
-            Self::Page(_) => None,
         }
     }
 
@@ -49,17 +44,16 @@ impl Content {
         match self {
             Self::Text(held) => held.value.len(),
             Self::Collection(collection) => collection.head.bytes(),
-            Self::Page(node) => node.bytes(),
         }
     }
 
-    /// The parsed head; `None` for a string, a page and a damaged head.
+    /// The parsed head; `None` for a string and a damaged head.
     pub(crate) fn to_collection(&self) -> Option<Rc<Collection>> {
         match self {
             Self::Collection(collection) => Some(Rc::clone(collection)),
             Self::Text(held) if held.kind != Kind::String => Head::parse(&held.value)
                 .map(|head| Rc::new(Collection { head, kind: held.kind, expires_at: held.expires_at })),
-            Self::Text(_) | Self::Page(_) => None,
+            Self::Text(_) => None,
         }
     }
 
@@ -70,7 +64,6 @@ impl Content {
             _ if !wants_value => {}
             Self::Text(held) => value.clone_from(&held.value),
             Self::Collection(collection) => value = collection.head.to_text(),
-            Self::Page(node) => node.write(&mut value),
         }
         Held::of_kind(self.kind(), value, self.expires_at())
     }

@@ -8,13 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::changes::{Changes, Nodes};
 use super::content::{Collection, Content, ContentChange};
 use super::source::{Change, Held, Source};
 use super::trees::{Open, Trees, Writing};
 use crate::head::node::Node;
-use crate::head::{journal_key, page_key, page_key_range, page_number};
-use crate::journal::{diff, write_part};
-use crate::node_cache::{Cached, ChangedNodes, NodeCache, Shared, Step, Version};
+use crate::head::{journal_key, page_key};
+use crate::journal::{Chain, diff, write_part};
+use crate::node_cache::{ChangedNodes, NodeCache, Shared, Step, Version};
 use crate::sync::Lock as _;
 
 /// The size of a journal, which bounds the time to load it.
@@ -27,8 +28,6 @@ const ROOM_FACTOR: usize = 4;
 const MAX_BEGINNINGS: usize = 256;
 /// A round retires no further record after this many records and images.
 const MAX_RETIRED: usize = 128;
-
-type Changes = BTreeMap<Vec<u8>, Option<Content>>;
 
 /// What the cache must learn of a round.
 #[doc(hidden)]
@@ -65,14 +64,18 @@ pub(crate) struct Sealed {
 pub(super) fn seal(
     mut trees: Trees,
     source: &mut dyn Source,
-    changes: impl Iterator<Item = ContentChange>,
+    changes: Changes,
     idle: Vec<(Vec<u8>, Held)>,
     now: u64,
 ) -> Sealed {
-    if trees.open.is_empty() || trees.writing == Writing::Nothing {
+    let (changes, mut changed_nodes) = changes.into_parts();
+    if trees.writing == Writing::Nothing {
+        trees.open.clear();
+    }
+    if trees.open.is_empty() && changed_nodes.is_empty() {
         return Sealed { changes: changes.map(encode).collect(), ..Sealed::default() };
     }
-    let (mut changes, mut sealed) = (changes.collect::<Changes>(), Sealed::default());
+    let (mut changes, mut sealed) = (changes.collect::<BTreeMap<_, _>>(), Sealed::default());
     let idle: BTreeMap<_, _> = idle.into_iter().filter(|(key, _)| !changes.contains_key(key)).collect();
     let changed =
         changes.iter().filter_map(|(key, content)| Some((content.as_ref()?.to_collection()?, key.clone(), false)));
@@ -81,12 +84,13 @@ pub(super) fn seal(
     heads.retain(|(collection, ..)| trees.open.contains_key(&collection.head.id));
     for (collection, key, is_idle) in heads {
         let id = collection.head.id;
-        let retired = retire(&mut trees, source, id, is_idle).unwrap_or_default();
+        let retired = retire(&trees, source, id, is_idle).unwrap_or_default();
         let Some(open) = trees.open.remove(&id) else { continue };
         let mut version = Version { revision: collection.head.revision, journal: open.version.journal.clone() };
         version.journal.start += retired.records;
         changes.extend((open.version.journal.start..version.journal.start).map(|it| (journal_key(id, it), None)));
-        let (record, nodes) = write_pages(&mut changes, id, &open, retired.images);
+        let nodes = changed_nodes.remove(&id).unwrap_or_default();
+        let (record, nodes) = write_pages(&mut changes, id, &open, nodes, &retired.images);
         if !record.is_empty() {
             changes.insert(journal_key(id, version.journal.end), Some(Held::new(record.clone(), None).into()));
             version.journal.end += 1;
@@ -99,12 +103,22 @@ pub(super) fn seal(
         }
         sealed.update.steps.push((open.cached, open.version, Step { key, version, record, nodes, now }));
     }
+    // These collections are new or removed, so they have no journal.
+    for (id, nodes) in changed_nodes {
+        changes.extend(nodes.iter().map(|(page, node)| (page_key(id, *page), node.content.as_deref().map(image))));
+    }
     (sealed.changes, sealed.update.cache) = (changes.into_iter().map(encode).collect(), trees.cache.take());
     sealed
 }
 
 fn encode((key, content): ContentChange) -> Change {
     (key, content.map(Content::into_held))
+}
+
+fn image(node: &Node) -> Content {
+    let mut text = Vec::new();
+    node.write(&mut text);
+    Held::new(text, None).into()
 }
 
 /// The oldest records of a journal, and the nodes whose chains begin in them.
@@ -116,8 +130,8 @@ struct Retired {
 
 /// Chooses the records that no chain needs, and those above the journal's limit. Returns `None` if a page can't be
 /// read; a request that needs it reports the cause.
-fn retire(trees: &mut Trees, source: &mut dyn Source, id: u128, is_idle: bool) -> Option<Retired> {
-    let mut cached = trees.open.get(&id)?.lock()?;
+fn retire(trees: &Trees, source: &mut dyn Source, id: u128, is_idle: bool) -> Option<Retired> {
+    let mut cached = trees.open.get(&id)?.lock().ok()?;
     let (journal, mut records, mut pages) = (cached.journal(), 0, Vec::new());
     let limit_bytes = match trees.writing {
         _ if is_idle => 0,
@@ -142,72 +156,78 @@ fn retire(trees: &mut Trees, source: &mut dyn Source, id: u128, is_idle: bool) -
     Some(Retired { records: records as u64, images: pages.into_iter().map(image).collect::<Option<_>>()? })
 }
 
-/// Replaces changed nodes by patches, and adds the `images` of retired pages. Returns the record for the journal, and
-/// the changes for the cache.
+/// Adds the images and removals of a collection's pages to `changes`. Returns the record for the journal, and the
+/// changes for the cache. The chains of the `retired` pages end with their records.
 fn write_pages(
-    changes: &mut Changes,
+    changes: &mut BTreeMap<Vec<u8>, Option<Content>>,
     id: u128,
     open: &Open,
-    mut images: BTreeMap<u64, Arc<Node>>,
+    changed: Nodes,
+    retired: &BTreeMap<u64, Arc<Node>>,
 ) -> (Vec<u8>, ChangedNodes) {
     let kept_trash = open.trashed.iter().filter(|(key, _)| matches!(changes.get(*key), Some(Some(_))));
-    let mut trashed: BTreeSet<u64> = kept_trash.flat_map(|(_, pages)| pages).copied().collect();
-    let (mut record, mut nodes, mut cached) = (Record::default(), Vec::new(), open.cached.locked());
-    let is_not_stored = |key: &Vec<u8>, content: &mut Option<Content>| {
-        let Some(page) = page_number(key) else { return false };
-        let (is_trashed, is_retired) = (trashed.remove(&page), images.remove(&page).is_some());
-        let node =
-            if let Some(Content::Page(node)) = content.as_ref().filter(|_| !is_trashed) { Some(node) } else { None };
-        nodes.push((page, node.cloned()));
-        let is_patched = !is_retired && node.is_some_and(|node| record.patch(&mut cached, page, node, open.may_patch));
-        if !is_patched && !is_retired {
-            record.end_chain(&cached, page);
+    let trashed: BTreeSet<u64> = kept_trash.flat_map(|(_, pages)| pages).copied().collect();
+    let unchanged = retired.keys().filter(|page| !trashed.contains(page)).chain(&trashed);
+    let unchanged: Vec<_> = unchanged.filter(|page| !changed.contains_key(page)).map(|page| (*page, None)).collect();
+    let (mut record, mut nodes, mut cached) = (Vec::new(), Vec::with_capacity(changed.len()), open.cached.locked());
+    let (mut patches, mut beginnings) = (Vec::new(), 0);
+    for (page, change) in changed.into_iter().map(|(page, node)| (page, Some(node.content))).chain(unchanged) {
+        let (is_trashed, retired) = (trashed.contains(&page), retired.get(&page));
+        let old = if is_trashed || retired.is_some() { None } else { cached.node(page) };
+        let chain = cached.journal().chain(page).filter(|_| retired.is_none());
+        let new = change.as_ref().map(Option::as_deref).or(retired.filter(|_| !is_trashed).map(|it| Some(&**it)));
+        let may_patch = open.may_patch && (chain.is_some() || beginnings < MAX_BEGINNINGS);
+        let fate = fate_of(old.as_deref(), new, chain, may_patch, &mut patches);
+        match fate {
+            Fate::Same | Fate::Trash => {}
+            Fate::Patch(old) => {
+                beginnings += usize::from(chain.is_none());
+                write_part(page, chain.is_none().then(|| old.text_from(0)), &patches, &mut record);
+            }
+            Fate::Image(node) => _ = changes.insert(page_key(id, page), Some(image(node))),
+            Fate::Gone => _ = changes.insert(page_key(id, page), None),
         }
-        is_patched
+        if chain.is_some() && !matches!(fate, Fate::Same | Fate::Patch(_)) {
+            write_part(page, None, &[], &mut record);
+        }
+        nodes.extend(if is_trashed { Some(None) } else { change }.map(|node| (page, node)));
+    }
+    (record, nodes)
+}
+
+/// What a round stores for a page. All but the first two end its chain.
+#[derive(Clone, Copy)]
+enum Fate<'a> {
+    Same,
+    /// Patches of this node.
+    Patch(&'a Node),
+    Image(&'a Node),
+    Gone,
+    /// The old image is enough for the sweep.
+    Trash,
+}
+
+/// `old` is `None` for a page that can't be patched, and `new` for one that goes to the trash unchanged. The patches
+/// replace the content of the buffer.
+fn fate_of<'a>(
+    old: Option<&'a Node>,
+    new: Option<Option<&'a Node>>,
+    chain: Option<&Chain>,
+    may_patch: bool,
+    patches: &mut Vec<u8>,
+) -> Fate<'a> {
+    patches.clear();
+    // An image would follow longer patches soon, and a leaf that has just become full would be logged twice.
+    let fits = |bytes, new: &Node| {
+        (1..new.bytes() / 3).contains(&bytes) && chain.map_or(0, Chain::bytes) + bytes <= MAX_CHAIN_BYTES
     };
-    changes.extract_if(page_key_range(id), is_not_stored).for_each(drop);
-    for page in trashed {
-        nodes.push((page, None));
-        if images.remove(&page).is_none() {
-            record.end_chain(&cached, page);
+    match (old, new) {
+        (_, None) => Fate::Trash,
+        (_, Some(None)) => Fate::Gone,
+        (Some(old), Some(Some(new))) if may_patch && diff(old, new, patches) && fits(patches.len(), new) => {
+            Fate::Patch(old)
         }
-    }
-    changes.extend(images.into_iter().map(|(page, node)| (page_key(id, page), Some(Content::Page(node)))));
-    (record.text, nodes)
-}
-
-/// The next record of a journal.
-#[derive(Default)]
-struct Record {
-    text: Vec<u8>,
-    beginnings: usize,
-    /// A buffer for the patches of one page.
-    patches: Vec<u8>,
-}
-
-impl Record {
-    /// Adds the patches of a node, if it has changed. Returns `false` if it needs an image.
-    fn patch(&mut self, cached: &mut Cached, page: u64, node: &Node, may_patch: bool) -> bool {
-        let Some(old) = cached.node(page) else { return false };
-        self.patches.clear();
-        if !may_patch || !diff(&old, node, &mut self.patches) || self.patches.is_empty() {
-            return *old == *node;
-        }
-        let chain = cached.journal().chain(page);
-        let fits =
-            chain.map_or(self.beginnings < MAX_BEGINNINGS, |it| it.bytes() + self.patches.len() <= MAX_CHAIN_BYTES);
-        // An image would follow the patches soon, and a leaf that has just become full would be logged twice.
-        if !fits || self.patches.len() >= node.bytes() / 3 {
-            return false;
-        }
-        self.beginnings += usize::from(chain.is_none());
-        write_part(page, chain.is_none().then(|| old.text(0..old.len())), &self.patches, &mut self.text);
-        true
-    }
-
-    fn end_chain(&mut self, cached: &Cached, page: u64) {
-        if cached.journal().chain(page).is_some() {
-            write_part(page, None, &[], &mut self.text);
-        }
+        (Some(old), Some(Some(new))) if old == new => Fate::Same,
+        (_, Some(Some(new))) => Fate::Image(new),
     }
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::{Arc, MutexGuard};
 
 use super::source::Source;
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::head::node::Node;
 use crate::head::{Head, damaged, journal_key, page_key, parse_page};
 use crate::journal::Journal;
@@ -34,6 +34,16 @@ pub enum Writing {
     Patches,
 }
 
+/// Why a node or a journal was not read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unread {
+    /// A draft that [writes nothing](Writing::Nothing) needs a version that the cache lacks.
+    #[error("the collection is not in the cache")]
+    Miss,
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
 /// A collection that has nodes in pages, or a journal.
 pub(super) struct Open {
     pub(super) cached: Shared,
@@ -48,8 +58,6 @@ pub(super) struct Trees {
     pub(super) cache: OnceCell<Arc<NodeCache>>,
     pub(super) writing: Writing,
     pub(super) open: BTreeMap<u128, Open>,
-    /// Whether a read has failed because the draft [writes nothing](Writing::Nothing).
-    pub(super) has_missed: bool,
 }
 
 impl Trees {
@@ -58,14 +66,14 @@ impl Trees {
     }
 
     /// Prepares for reading the nodes of a head.
-    pub(super) fn open(&mut self, source: &mut dyn Source, key: &[u8], head: &Head, now: u64) -> Result<()> {
+    pub(super) fn open(&mut self, source: &mut dyn Source, key: &[u8], head: &Head, now: u64) -> Result<(), Unread> {
         if !head.has_nodes() && head.journal.is_empty() || self.open.contains_key(&head.id) {
             return Ok(());
         }
         let (cache, version, may_write) = (self.cache(), Version::of(head), self.writing != Writing::Nothing);
         let cached = match cache.get(head.id).filter(|cached| cached.locked().has_version(&version)) {
             Some(cached) => cached,
-            None if !may_write && !head.journal.is_empty() => return Err(self.miss()),
+            None if !may_write && !head.journal.is_empty() => return Err(Unread::Miss),
             None => {
                 let journal = load(source, cache, head.id, head.journal.clone())?;
                 cache.add(head.id, key, head.revision, journal, now, may_write)
@@ -78,10 +86,10 @@ impl Trees {
     }
 
     /// The node that the source has in a page; `None` if the page is missing.
-    pub(super) fn node(&mut self, source: &mut dyn Source, id: u128, page: u64) -> Result<Option<Arc<Node>>> {
+    pub(super) fn node(&self, source: &mut dyn Source, id: u128, page: u64) -> Result<Option<Arc<Node>>, Unread> {
         // A collection that is not open has got all its nodes in this draft.
         let Some(open) = self.open.get(&id) else { return Ok(None) };
-        let Some(mut cached) = open.lock() else { return Err(self.miss()) };
+        let mut cached = open.lock()?;
         if let Some(node) = cached.node(page) {
             return Ok(Some(node));
         }
@@ -89,12 +97,11 @@ impl Trees {
         drop(cached);
         let Some(mut text) = source.read(&page_key(id, page), true)?.map(|held| held.value) else { return Ok(None) };
         if chain.is_some_and(|chain| chain.apply(&mut text).is_none()) {
-            return Err(damaged(id, &format!("page {page} does not match its patches")));
+            return Err(damaged(id, &format!("page {page} does not match its patches")).into());
         }
         let node = Arc::new(parse_page(&text, id, page)?);
         let has_room = self.cache().make_room();
-        let Some(mut cached) = open.lock() else { return Err(self.miss()) };
-        cached.set_node(page, has_room.then(|| Arc::clone(&node)), false);
+        open.lock()?.set_node(page, has_room.then(|| Arc::clone(&node)), false);
         Ok(Some(node))
     }
 
@@ -102,21 +109,16 @@ impl Trees {
     pub(super) fn forget(&self, id: u128) {
         self.cache.get().filter(|_| self.writing != Writing::Nothing).inspect(|cache| cache.forget(id));
     }
-
-    fn miss(&mut self) -> Error {
-        self.has_missed = true;
-        Error::Closed
-    }
 }
 
 impl Open {
-    /// `None` if another draft has changed the collection, which only a draft without locks can see.
-    pub(super) fn lock(&self) -> Option<MutexGuard<'_, Cached>> {
-        Some(self.cached.locked()).filter(|cached| cached.has_version(&self.version))
+    /// Fails if another draft has changed the collection, which only a draft without locks can see.
+    pub(super) fn lock(&self) -> Result<MutexGuard<'_, Cached>, Unread> {
+        Some(self.cached.locked()).filter(|cached| cached.has_version(&self.version)).ok_or(Unread::Miss)
     }
 }
 
-fn load(source: &mut dyn Source, cache: &NodeCache, id: u128, numbers: Range<u64>) -> Result<Journal> {
+fn load(source: &mut dyn Source, cache: &NodeCache, id: u128, numbers: Range<u64>) -> Result<Journal, Error> {
     let mut journal = Journal::starting_at(numbers.start);
     while let first = journal.numbers().end
         && first < numbers.end

@@ -94,7 +94,12 @@ impl<'a> Entry<'a> {
 
     /// The pages that must be freed with this entry, without the pages below its child.
     pub(crate) fn owned_pages(self) -> impl Iterator<Item = u64> {
-        self.items().filter_map(Item::owned_page).chain(self.child.map(|child| child.page))
+        self.item_pages().chain(self.child.map(|child| child.page))
+    }
+
+    /// The owned pages of the name and the value.
+    pub(crate) fn item_pages(self) -> impl Iterator<Item = u64> {
+        self.items().filter_map(Item::owned_page)
     }
 
     /// An upper bound for the length of the entry's text: its bytes, and at most four numbers with their marks.
@@ -129,10 +134,7 @@ pub(crate) struct Parser<'a>(pub(crate) &'a [u8]);
 impl<'a> Parser<'a> {
     #[inline(always)]
     pub(crate) fn entry(&mut self) -> Option<Entry<'a>> {
-        let mut entry = Entry::default();
-        if self.skip(b'#') {
-            entry.label = self.word()?;
-        }
+        let mut entry = Entry { label: self.label()?, ..Entry::default() };
         loop {
             let number = self.number()?;
             if self.skip(b'/') {
@@ -149,6 +151,12 @@ impl<'a> Parser<'a> {
                 return self.skip(b';').then_some(entry);
             }
         }
+    }
+
+    /// The label at the start of an entry; empty if it has none.
+    #[inline]
+    pub(crate) fn label(&mut self) -> Option<&'a [u8]> {
+        if self.skip(b'#') { self.word() } else { Some(&[]) }
     }
 
     /// The part of an item that follows its length.
@@ -194,10 +202,18 @@ impl<'a> Parser<'a> {
 
 /// Appends a decimal number, without the cost of `std::fmt`.
 pub(crate) fn write_number(number: u64, text: &mut Vec<u8>) {
-    let (mut digits, mut start, mut rest) = ([0; 20], 20, number);
-    while rest > 0 || start == digits.len() {
+    text.extend_from_slice(digits_of(number, &mut [0; _]));
+}
+
+/// Writes a decimal number to the end of a buffer, and returns its digits.
+#[inline]
+pub(super) fn digits_of(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
+    let mut start = buffer.len();
+    loop {
         start -= 1;
-        (digits[start], rest) = (b'0' + (rest % 10) as u8, rest / 10);
+        (buffer[start], number) = (b'0' + (number % 10) as u8, number / 10);
+        if number == 0 {
+            return &buffer[start..];
+        }
     }
-    text.extend_from_slice(&digits[start..]);
 }

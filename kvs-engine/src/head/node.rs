@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use super::entry::{Entry, Parser, write_number};
+use super::entry::{Child, Entry, Parser, digits_of, write_number};
 
 /// The greatest height of a node. It limits the recursion in a damaged tree; a billion elements need about 10.
 const MAX_HEIGHT: u64 = 32;
@@ -144,17 +144,41 @@ impl Node {
 
     /// The index of the entry that holds the element with this rank; the number of entries if the rank is too high.
     pub(crate) fn index_of(&self, rank: u64) -> usize {
-        self.ends.partition_point(|end| end.count <= rank)
+        match usize::try_from(rank) {
+            Ok(rank) if self.is_leaf() => rank.min(self.len()),
+            _ => self.ends.partition_point(|end| end.count <= rank),
+        }
     }
 
     pub(crate) fn entry(&self, index: usize) -> Entry<'_> {
-        Parser(&self.text[self.start(index).bytes..]).entry().expect("the text was parsed or written before")
+        Parser(self.text_from(index)).entry().expect("the text was parsed or written before")
     }
 
-    /// The label of an entry, without parsing its other parts.
-    pub(crate) fn label(&self, index: usize) -> &[u8] {
-        let mut parser = Parser(&self.text[self.start(index).bytes..]);
-        if parser.skip(b'#') { parser.word().unwrap_or_default() } else { &[] }
+    /// The text from an entry on.
+    #[inline]
+    pub(crate) fn text_from(&self, index: usize) -> &[u8] {
+        &self.text[self.offset(index)..]
+    }
+
+    /// The child of an entry of a branch, without parsing its other parts.
+    #[inline]
+    pub(crate) fn child(&self, index: usize) -> Child {
+        let (ranks, text) = (self.ranks(index), &self.text[..self.ends[index].bytes - 1]);
+        let digits = text.iter().rev().take_while(|byte| **byte != b'/');
+        let (page, _) = digits.fold((0, 1), |(page, unit), digit| (page + unit * u64::from(digit - b'0'), unit * 10));
+        Child { count: ranks.end - ranks.start, page }
+    }
+
+    /// Changes the number of elements below a child.
+    pub(crate) fn set_count(&mut self, index: usize, count: u64) {
+        let digits_before =
+            |end: usize| end - self.text[..end].iter().rev().take_while(|it| it.is_ascii_digit()).count();
+        let (old_end, slash) = (self.ends[index], digits_before(self.ends[index].bytes - 1) - 1);
+        let (old, buffer) = (digits_before(slash)..slash, &mut [0; _]);
+        let new = digits_of(count, buffer);
+        let new_end = End { bytes: old_end.bytes - old.len() + new.len(), count: self.start(index).count + count };
+        shift(&mut self.ends[index..], old_end, new_end);
+        replace(&mut self.text, old, new);
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
@@ -176,19 +200,11 @@ impl Node {
     /// Replaces the entries at `indexes` with all entries of `new`.
     pub(crate) fn splice(&mut self, indexes: Range<usize>, new: &Self) {
         let (start, old_end) = (self.start(indexes.start), self.start(indexes.end));
-        for end in &mut self.ends[indexes.end..] {
-            end.bytes = end.bytes - old_end.bytes + start.bytes + new.bytes();
-            end.count = end.count - old_end.count + start.count + new.count();
-        }
-        let moved = |end: &End| End { bytes: start.bytes + end.bytes, count: start.count + end.count };
-        self.ends.splice(indexes, new.ends.iter().map(moved));
-        // `Vec::splice` would copy byte by byte.
-        let (length, new_end) = (self.text.len(), start.bytes + new.bytes());
-        let new_length = length - old_end.bytes + new_end;
-        self.text.resize(length.max(new_length), 0);
-        self.text.copy_within(old_end.bytes..length, new_end);
-        self.text[start.bytes..new_end].copy_from_slice(&new.text);
-        self.text.truncate(new_length);
+        let new_end = End { bytes: start.bytes + new.bytes(), count: start.count + new.count() };
+        shift(&mut self.ends[indexes.end..], old_end, new_end);
+        replace(&mut self.ends, indexes.clone(), &new.ends);
+        shift(&mut self.ends[indexes.start..][..new.len()], End::default(), start);
+        replace(&mut self.text, start.bytes..old_end.bytes, &new.text);
     }
 
     pub(crate) fn append(&mut self, other: &Self) {
@@ -198,9 +214,8 @@ impl Node {
     /// Removes the entries from `index` on, and returns them.
     pub(crate) fn split_off(&mut self, index: usize) -> Self {
         let start = self.start(index);
-        let moved = |end: End| End { bytes: end.bytes - start.bytes, count: end.count - start.count };
-        let ends = self.ends.drain(index..).map(moved).collect();
-        let text = self.text.split_off(start.bytes);
+        let (mut ends, text) = (self.ends.split_off(index), self.text.split_off(start.bytes));
+        shift(&mut ends, start, End::default());
         // A cache would keep the room of the whole node for its first part.
         self.text.shrink_to_fit();
         self.ends.shrink_to_fit();
@@ -227,6 +242,25 @@ impl Node {
     fn start(&self, index: usize) -> End {
         index.checked_sub(1).map_or_else(End::default, |previous| self.ends[previous])
     }
+}
+
+/// Moves ends as far as from `old` to `new`.
+fn shift(ends: &mut [End], old: End, new: End) {
+    let (bytes, count) = (new.bytes.wrapping_sub(old.bytes), new.count.wrapping_sub(old.count));
+    for end in ends {
+        *end = End { bytes: end.bytes.wrapping_add(bytes), count: end.count.wrapping_add(count) };
+    }
+}
+
+/// Like `Vec::splice`, which would copy item by item.
+fn replace<T: Copy>(items: &mut Vec<T>, old: Range<usize>, new: &[T]) {
+    let (length, new_end) = (items.len(), old.start + new.len());
+    if new_end != old.end {
+        items.extend_from_slice(new.get(old.len()..).unwrap_or_default());
+        items.copy_within(old.end..length, new_end);
+        items.truncate(length - old.end + new_end);
+    }
+    items[old.start..new_end].copy_from_slice(new);
 }
 
 fn with_room<T: Copy>(items: &[T], room: usize) -> Vec<T> {

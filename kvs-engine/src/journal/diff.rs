@@ -5,7 +5,6 @@
 use std::ops::Range;
 
 use super::write_patch;
-use crate::head::entry::Entry;
 use crate::head::node::Node;
 
 /// After this many removed and added entries without an equal pair, one patch covers the rest of the node.
@@ -14,20 +13,24 @@ const MAX_DISTANCE: usize = 8;
 /// Appends the patches from `old` to `new`; none if they are equal. Returns `false` if `new` needs an image.
 pub(crate) fn diff(old: &Node, new: &Node, patches: &mut Vec<u8>) -> bool {
     let (mut from, mut to) = (0, 0);
-    loop {
-        let equal_bytes = common_start(old.text(from..old.len()), new.text(to..new.len()));
+    while old.height() == new.height() {
+        let equal_bytes = common_start(old.text_from(from), new.text_from(to));
         let equal = old.entries_before(old.offset(from) + equal_bytes) - from;
         (from, to) = (from + equal, to + equal);
         if (from, to) == (old.len(), new.len()) {
-            return old.height() == new.height();
+            return true;
         }
         let (removed, added) = until_equal(old, from, new, to);
-        if !owned_pages(old, removed.clone()).eq(owned_pages(new, added.clone())) {
+        if !own_same_pages(old, removed.clone(), new, added.clone()) {
             return false;
         }
         write_difference(old.text(removed.clone()), new.text(added.clone()), new.offset(to), patches);
         (from, to) = (removed.end, added.end);
+        if old.text_from(from) == new.text_from(to) {
+            return true;
+        }
     }
+    false
 }
 
 /// The fewest entries of both nodes after which the next ones are equal.
@@ -35,13 +38,21 @@ fn until_equal(old: &Node, from: usize, new: &Node, to: usize) -> (Range<usize>,
     let is_equal = |&(left, right): &(usize, usize)| {
         left < old.len() && right < new.len() && old.text(left..left + 1) == new.text(right..right + 1)
     };
-    let mut pairs = (1..=MAX_DISTANCE).flat_map(|sum| (0..=sum).map(move |part| (from + part, to + sum - part)));
-    let (left, right) = pairs.find(is_equal).unwrap_or((old.len(), new.len()));
-    (from..left, to..right)
+    for sum in 1..(MAX_DISTANCE + 1).min(old.len() - from + new.len() - to) {
+        if let Some((left, right)) = (0..sum + 1).map(|part| (from + part, to + sum - part)).find(is_equal) {
+            return (from..left, to..right);
+        }
+    }
+    (from..old.len(), to..new.len())
 }
 
-fn owned_pages(node: &Node, indexes: Range<usize>) -> impl Iterator<Item = u64> {
-    indexes.map(|index| node.entry(index)).flat_map(Entry::owned_pages)
+fn own_same_pages(old: &Node, removed: Range<usize>, new: &Node, added: Range<usize>) -> bool {
+    // Most entries have no long item, and need no parsing.
+    if [old.text(removed.clone()), new.text(added.clone())].iter().any(|text| memchr::memchr(b'@', text).is_some()) {
+        let old_pages = removed.flat_map(|index| old.entry(index).owned_pages());
+        return old_pages.eq(added.flat_map(|index| new.entry(index).owned_pages()));
+    }
+    old.is_leaf() || removed.map(|index| old.child(index).page).eq(added.map(|index| new.child(index).page))
 }
 
 /// Leaves out the equal bytes at both ends. It cuts no character of UTF-8, so that the record stays text.
@@ -55,15 +66,19 @@ fn write_difference(old: &[u8], new: &[u8], offset: usize, patches: &mut Vec<u8>
 
 /// The number of equal bytes at the start.
 fn common_start(one: &[u8], other: &[u8]) -> usize {
-    let chunks = one.as_chunks::<32>().0.iter().zip(other.as_chunks::<32>().0);
-    let start = 32 * chunks.take_while(|(one, other)| one == other).count();
-    start + one[start..].iter().zip(&other[start..]).take_while(|(one, other)| one == other).count()
+    equal_until::<1>(one, other, equal_until::<16>(one, other, equal_until::<256>(one, other, 0)))
+}
+
+/// Where the equal chunks of `BYTES` bytes end that follow `start`.
+fn equal_until<const BYTES: usize>(one: &[u8], other: &[u8], start: usize) -> usize {
+    let chunks = one[start..].as_chunks::<BYTES>().0.iter().zip(other[start..].as_chunks::<BYTES>().0);
+    start + BYTES * chunks.take_while(|(one, other)| one == other).count()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::head::entry::{Item, Parser};
+    use crate::head::entry::{Entry, Item, Parser};
     use crate::journal::{Journal, write_part};
 
     fn patches_of(old: &str, new: &str) -> Option<String> {

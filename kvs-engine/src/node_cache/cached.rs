@@ -1,6 +1,5 @@
 //! Defines `Cached`, one version of one collection in the cache: its whole journal, and some of its nodes.
 
-use std::collections::HashMap;
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::head::Head;
 use crate::head::node::Node;
+use crate::head::page_map::PageMap;
 use crate::journal::Journal;
 
 /// A collection is *busy* after this many rounds that have changed it, each soon after the one before.
@@ -65,7 +65,7 @@ pub(crate) struct Cached {
     key: Vec<u8>,
     revision: u64,
     journal: Journal,
-    nodes: HashMap<u64, Slot>,
+    nodes: PageMap<Slot>,
     changed_at: u64,
     busy_rounds: u32,
     /// Whether this version was offered for retiring.
@@ -78,7 +78,7 @@ pub(crate) struct Cached {
 impl Cached {
     pub(super) fn new(key: &[u8], revision: u64, journal: Journal, now: u64, totals: Arc<Totals>) -> Self {
         totals.journal_bytes.fetch_add(journal.bytes(), Relaxed);
-        let (key, nodes, other_bytes) = (key.to_vec(), HashMap::new(), OWN_BYTES + key.len());
+        let (key, nodes, other_bytes) = (key.to_vec(), PageMap::default(), OWN_BYTES + key.len());
         totals.other_bytes.fetch_add(other_bytes, Relaxed);
         Self { key, revision, journal, nodes, changed_at: now, busy_rounds: 0, is_offered: false, other_bytes, totals }
     }

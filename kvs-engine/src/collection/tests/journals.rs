@@ -1,10 +1,11 @@
 //! Checks what journals log, how they end, and that their damage is noticed.
 
 use super::store::{KEY, Store};
-use crate::collection::{Hash, List, Retire, SortedSet};
+use crate::collection::{Hash, List, Retire, SortedSet, Sweep, copy, rename};
 use crate::database::{PAGES, TRASH};
 use crate::draft::{Draft, Writing, version_of};
 use crate::error::{Error, Result};
+use crate::head::trash_of;
 use crate::program::Program as _;
 
 const ELEMENTS: u32 = 10_000;
@@ -122,6 +123,22 @@ fn no_patch_outlives_a_page_that_goes_to_the_trash() {
     retire_idle(&mut store);
     store.check();
     assert!(store.under(PAGES).len() < 5, "{} pages", store.under(PAGES).len());
+}
+
+#[test]
+fn a_copy_a_removal_and_a_sweep_see_the_nodes_that_their_round_has_changed() {
+    let mut store = busy(SET, CACHE_BYTES);
+    let expected = store.run(|draft| {
+        (ELEMENTS - 300..ELEMENTS + 300).try_for_each(|field| SET(draft, field, 7))?;
+        let (expected, head) = (Hash::open(draft, KEY)?.range(0..u64::MAX)?, draft.get(KEY)?.unwrap());
+        copy(draft, KEY, b"copy").and(rename(draft, b"copy", KEY))?;
+        trash_of(&head.value).into_iter().try_for_each(|(key, _)| Sweep(key).run(draft).map(drop))?;
+        Ok(expected)
+    });
+    store.check();
+    store.sweep();
+    store.check();
+    assert_eq!(fields(&mut store.uncached()), Ok(expected));
 }
 
 #[test]
