@@ -11,7 +11,6 @@
 mod dynamic;
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -431,21 +430,23 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Whether requests gain from waiting for others, to [run as one round](Self::run_round).
+    /// Like [`enqueue`](Self::enqueue) and [`run`](Self::run), for a request that may wait for others, to share their
+    /// round. If the size of its reply is open, it also waits while other replies hold too much memory. Returns whether
+    /// the caller must call [`run_queued`](Self::run_queued).
     #[doc(hidden)]
-    fn has_rounds(&self) -> bool {
+    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
+        match work {
+            Work::Operation(operation) => self.enqueue(operation, completion),
+            Work::Program(program) => self.run(program, completion),
+        }
         false
     }
 
-    /// Runs the first of the waiting requests, at least one, and removes them from the queue. Call
-    /// [`kick`](Self::kick) afterwards.
+    /// Lends this thread to the next round of the [queue](Self::queue). Returns whether the round has left requests
+    /// there. Call [`kick`](Self::kick) afterwards.
     #[doc(hidden)]
-    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
-        match waiting.pop_front() {
-            Some((Work::Operation(operation), completion)) => self.enqueue(operation, completion),
-            Some((Work::Program(program), completion)) => self.run(program, completion),
-            None => {}
-        }
+    fn run_queued(&self) -> bool {
+        false
     }
 
     /// The read that requests for these keys would wait for; `None` if their records are probably in memory. Run it on

@@ -35,6 +35,7 @@ mod lookups;
 mod mutate;
 mod open;
 mod prefetch;
+mod queue;
 mod rate_limiter;
 mod read;
 pub(crate) mod record;

@@ -7,17 +7,18 @@
 //! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
 //!   so that they do not block the threads that serve clients.
 
+mod admission;
 mod all_keys;
 mod backup_stream;
 mod clear_lock;
 mod cursors;
 mod disk_queue;
+mod disk_reads;
 pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
 mod own_reply;
 mod redis_info;
-mod rounds;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
 mod writes;
@@ -29,7 +30,7 @@ use std::time::Instant;
 use kvs_commands::json::{BACKUP, operation_of};
 use kvs_commands::{Batch, Channels, Request, Scope, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Completion, DiskRead, Outcome, PlainSet, Program as _, Work};
+use kvs_engine::{Completion, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
@@ -37,22 +38,22 @@ use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{EVICTION_DEADLINE, FULL_POOL_BATCH_BYTES, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
+use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
-use crate::responses::pending::WaitingRequest;
 use crate::responses::reply::{Reply, internal_error};
 use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
+use admission::Admission;
 use all_keys::AllKeys;
-use disk_queue::DiskQueue;
+use disk_reads::DiskReads;
 use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use own_reply::with_reply;
 use server_info::ServerInfo;
-use writes::{Submission, Way, Writes};
+use writes::{Submission, Writes};
 
 /// Maximum number of requests whose keys are prefetched together.
 pub(crate) const PREFETCHED_REQUESTS: usize = 32;
@@ -72,7 +73,7 @@ pub(crate) struct Handler {
     slow_log: SlowLog,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
-    disk: DiskQueue,
+    pub(crate) disk: DiskReads,
     pub(crate) writes: Writes,
 }
 
@@ -105,13 +106,13 @@ impl Handler {
             waiting: Waiting::new(store.feed(), channels, server_info.metrics.engine.evicted_keys.clone()),
             key_types: KeyTypes::default(),
             writes: Writes::new(Arc::clone(&store), is_replicated),
+            disk: DiskReads::new(Arc::clone(&store), Arc::clone(&scripts)),
             store,
             server_info,
             scripts,
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             slow_log: SlowLog::default(),
             slow,
-            disk: DiskQueue::default(),
         })
     }
 
@@ -147,48 +148,6 @@ impl Handler {
         }
     }
 
-    /// The read from the disk that these requests would wait for; `None` if their records are probably in memory. Skips
-    /// the requests that have already waited.
-    pub(crate) fn disk_read_for<'a>(
-        &self,
-        requests: impl Iterator<Item = &'a WaitingRequest> + 'a,
-    ) -> Option<Box<dyn DiskRead>> {
-        let unread =
-            requests.filter(|(request, _)| !request.has_waited_for_disk).filter_map(|(_, work)| work.request());
-        self.store.disk_read_for(&mut unread.flat_map(Request::keys))
-    }
-
-    /// Whether the records of these keys are probably in memory.
-    pub(crate) fn are_cached(&self, keys: &[&[u8]]) -> bool {
-        self.store.disk_read_for(&mut keys.iter().copied().map(Into::into)).is_none()
-    }
-
-    /// The read of the next cold page of each request, for the requests that need a collection.
-    pub(crate) fn disk_read_for_pages<'a>(
-        &self,
-        requests: impl Iterator<Item = &'a mut WaitingRequest>,
-        session: &Session,
-    ) -> Option<Box<dyn DiskRead>> {
-        let read_for = |(pending, work): &mut WaitingRequest| {
-            let request = work.request().filter(|request| request.has_rehearsal())?;
-            // A rehearsal that finds nothing, or that panics, is not repeated.
-            let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
-            if !session.permits(request.role(), || request.scope()) {
-                return None;
-            }
-            let read = self.store.rehearse(&|draft| request.rehearse(draft, &self.scripts))?;
-            pending.page_waits_left = waits_left;
-            Some(read)
-        };
-        let reads: Vec<_> = requests.filter_map(read_for).collect();
-        (!reads.is_empty()).then(|| Box::new(reads) as _)
-    }
-
-    /// Drops `held` when a [disk read](Self::disk_read_for) has ended, which runs on another thread.
-    pub(crate) fn hold_during(&self, held: impl Send + 'static, read: Box<dyn DiskRead>) {
-        self.disk.hold(held, read);
-    }
-
     /// Asks whether the gets that have arrived on a member may use [`show_values`](Self::show_values).
     pub(crate) fn confirm(&self, confirmed: impl FnOnce(bool) + Send + 'static) {
         self.store.confirm(Box::new(confirmed));
@@ -221,37 +180,8 @@ impl Handler {
         request.is_slow(self.writes.is_of_group())
     }
 
-    /// Whether a request may begin now. A Redis command waits until there is memory for its reply. In a group, a slow
-    /// request waits for the earlier requests of its connection, because it does not queue behind them. On a single
-    /// server, the connection's waiting writes run first, unless the request joins them. A write waits while the
-    /// eviction of the cache is behind.
-    #[inline]
-    pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
-        let Some(request) = work.request() else { return true };
-        if self.writes.is_of_group() && self.is_slow(request) && responses.has_running() {
-            return false;
-        }
-        if pending.is_write
-            && self.store.awaits_eviction(&mut request.keys())
-            && pending.received.elapsed() < EVICTION_DEADLINE
-        {
-            return false;
-        }
-        if !self.writes.may_follow(request, responses) {
-            return false;
-        }
-        if !responses.pool().is_short() || responses.resp_client.get().is_none() {
-            return true;
-        }
-        let is_open = pending.has_open_reply || self.is_slow(request);
-        let bytes = self.reply_bytes(request, is_open, responses);
-        !is_open && bytes <= FULL_POOL_BATCH_BYTES || responses.pool().admits_reply(bytes)
-    }
-
-    /// The expected size of the reply to a Redis command.
-    fn reply_bytes(&self, request: &Request, is_open: bool, responses: &ResponseQueue) -> usize {
-        let string_bytes: usize = request.returned_keys().map(|key| self.value_bytes(&key)).sum();
-        string_bytes + if is_open { responses.estimate_bytes() } else { 0 }
+    pub(crate) fn admission<'a>(&'a self, responses: &'a ResponseQueue) -> Admission<'a> {
+        Admission { store: &*self.store, writes: &self.writes, responses }
     }
 
     /// An upper bound for the size of a key's value, in bytes.
@@ -277,14 +207,14 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        let way = self.writes.way_of(&request);
+        let may_queue = self.writes.may_queue(&request);
         let next = match request {
-            Request::Verb(verb, database) => self.prepare_verb(verb, database, way, number, session, responses),
-            Request::Watch(watch) => self.prepare_watch(*watch, way, number, responses),
-            request => self.prepare_command(request, way, number, session, responses),
+            Request::Verb(verb, database) => self.prepare_verb(verb, database, number, session, responses),
+            Request::Watch(watch) => self.prepare_watch(*watch, number, responses),
+            request => self.prepare_command(request, may_queue, number, session, responses),
         };
         match next {
-            Next::Submit(submission) => self.writes.submit(way, submission),
+            Next::Submit(submission) => self.writes.submit(may_queue, submission),
             Next::Reply(reply) if reply.is_wrong_token() => {
                 let responses = Arc::clone(responses);
                 session.delay(move || responses.finish(number, reply));
@@ -308,7 +238,6 @@ impl Handler {
         &self,
         verb: Verb,
         database: u8,
-        way: Way,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
@@ -328,13 +257,13 @@ impl Handler {
             ),
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
-            verb => return self.prepare_operation(verb, way, number, responses),
+            verb => return self.prepare_operation(verb, number, responses),
         })
     }
 
     /// Makes a verb about keys an operation.
     #[inline]
-    fn prepare_operation(&self, verb: Verb, way: Way, number: u64, responses: &Arc<ResponseQueue>) -> Next {
+    fn prepare_operation(&self, verb: Verb, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
         let reply_bytes = Cell::new(0);
@@ -345,7 +274,7 @@ impl Handler {
                 return responses.reserve(number, bytes);
             }
             // A Redis command has waited for memory. A single server reads the value at once.
-            responses.expect(number, bytes, way != Way::Group);
+            responses.expect(number, bytes, !self.writes.is_of_group());
             true
         };
         match &verb {
@@ -364,7 +293,7 @@ impl Handler {
     }
 
     /// Makes a watch a fence, after which it begins.
-    fn prepare_watch(&self, watch: Watch, way: Way, number: u64, responses: &Arc<ResponseQueue>) -> Next {
+    fn prepare_watch(&self, watch: Watch, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         let Some(feed) = self.store.feed() else {
             return Next::Reply(Reply::Refused(WireError::new(
                 ErrorCode::NotSupported,
@@ -372,7 +301,7 @@ impl Handler {
             )));
         };
         feed.keep_strings();
-        if way != Way::Group {
+        if !self.writes.is_of_group() {
             feed.start_history();
         }
         // The watch begins after a fence. A single server has then finished the writes that began without reporting
@@ -390,7 +319,7 @@ impl Handler {
     fn prepare_command(
         &self,
         request: Request,
-        way: Way,
+        may_queue: bool,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
@@ -411,11 +340,11 @@ impl Handler {
             responses,
         };
         let scripts = || Arc::clone(scripts);
-        let has_open_reply = way != Way::AtOnce && request.has_open_reply();
+        let has_open_reply = may_queue && request.has_open_reply();
         // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
         let mut expected_bytes = request.command_bytes();
-        if way != Way::AtOnce {
-            let bytes = self.reply_bytes(&request, has_open_reply, responses);
+        if may_queue {
+            let bytes = self.admission(responses).reply_bytes(&request, has_open_reply);
             expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
         }
@@ -423,7 +352,7 @@ impl Handler {
         let mut receivers = None;
         let batch = match request {
             Request::Command(command) if command.needs_draft() => {
-                receivers = (way == Way::Group).then(|| command.receivers(&waiting.channels)).flatten();
+                receivers = self.writes.is_of_group().then(|| command.receivers(&waiting.channels)).flatten();
                 Batch::of_command(command, client.version(), scripts())
             }
             Request::Transaction(commands) => {
@@ -436,7 +365,7 @@ impl Handler {
         };
         let mut batch = batch.with_channels(&waiting.channels).within(scope);
         batch.set_client(client.id);
-        if way == Way::Group {
+        if self.writes.is_of_group() {
             batch.attach_scripts();
         }
         let completion = match receivers {

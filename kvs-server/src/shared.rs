@@ -72,7 +72,7 @@ impl Shared {
 
     /// Commits this thread's writes outside of a job. A round counts as a job of the pool `inline`.
     pub(crate) fn commit(&self) {
-        if self.pool.is_inline() && self.handler.writes.rounds().has_waiting() {
+        if self.pool.is_inline() && self.handler.writes.has_queued() {
             self.pool.run_here(|| self.handler.writes.commit());
         } else {
             self.handler.writes.commit();
@@ -82,7 +82,7 @@ impl Shared {
     /// Runs the writes that a round has left, so that other clients have a turn between two rounds. Never ends.
     pub(crate) async fn run_leftovers(self: Arc<Self>) {
         loop {
-            self.handler.writes.rounds().has_leftovers().await;
+            self.handler.writes.leftovers.notified().await;
             tokio::task::yield_now().await;
             if !self.memory.admits_reply(0) {
                 tokio::time::sleep(IN_FLIGHT_RETRY).await;

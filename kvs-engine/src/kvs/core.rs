@@ -18,6 +18,7 @@ use super::expiry::ExpiryRemover;
 use super::headroom::Headroom;
 use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Path, Writer};
+use super::queue::RoundQueue;
 use super::read::Reader;
 use super::record::Write;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
@@ -52,6 +53,7 @@ pub(super) struct Core {
     pub(super) cold: ColdRecords,
     pub(super) writer: Arc<Writer>,
     pub(super) updater: Updater,
+    pub(super) queue: RoundQueue,
     pub(super) remover: ExpiryRemover,
     pub(super) compactor: Compactor,
     pub(super) background: Arc<Background>,
@@ -131,6 +133,7 @@ impl Core {
             cold: ColdRecords::new(),
             writer,
             updater,
+            queue: RoundQueue::default(),
             remover,
             compactor,
             background,

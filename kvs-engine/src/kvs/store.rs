@@ -3,7 +3,6 @@
 //! such as compaction. The handle passes each call to a component. Only two functions here change files directly:
 //! `remove_from` deletes a store's files, and `build` creates and deletes the marker file `UNFINISHED`.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -465,20 +464,21 @@ impl KvsEngine for KvStore {
         self.core().writer.headroom.as_ref().is_some_and(|headroom| headroom.holds(keys))
     }
 
-    fn has_rounds(&self) -> bool {
+    fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool {
+        match self.core().check_work(&work) {
+            Ok(()) => self.core().queue.join(work, completion, has_open_reply),
+            Err(error) => completion.complete(Err(error)),
+        }
         true
     }
 
-    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
+    fn run_queued(&self) -> bool {
         let core = self.core();
-        match waiting.front().map(|(work, _)| core.check_work(work)) {
-            None => {}
-            Some(Err(error)) => waiting.drain(..1).for_each(|(_, completion)| completion.complete(Err(error.clone()))),
-            Some(Ok(())) => {
-                let count = waiting.iter().take_while(|(work, _)| core.check_work(work).is_ok()).count();
-                core.updater.run_round(waiting, count.max(1));
-            }
-        }
+        core.queue.run_next(|waiting| match core.background.check_open() {
+            Ok(()) if waiting.is_empty() => {}
+            Ok(()) => core.updater.run_round(waiting, waiting.len()),
+            Err(error) => waiting.drain(..).for_each(|(_, completion)| completion.complete(Err(error.clone()))),
+        })
     }
 
     fn kick(&self) {

@@ -33,12 +33,12 @@ use crate::sync::{Arc, StdArc};
 
 /// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
 /// model tests have no clock.
-const MAX_ROUND_TIME: Duration = if cfg!(shuttle) { Duration::MAX } else { Duration::from_millis(5) };
+pub(super) const MAX_ROUND_TIME: Duration = if cfg!(shuttle) { Duration::MAX } else { Duration::from_millis(5) };
 /// A round locks the keys of at most this many requests.
-const MAX_ROUND_REQUESTS: usize = 256;
+pub(super) const MAX_ROUND_REQUESTS: usize = 256;
 
 /// Requests that wait for their round, oldest first.
-type Waiting = VecDeque<(Work, Completion)>;
+pub(super) type Waiting = VecDeque<(Work, Completion)>;
 
 #[derive(Clone)]
 pub(super) struct Updater {

@@ -17,7 +17,7 @@ pub(super) struct Dispatcher {
     client: Arc<Client>,
     /// The time at which the pool first refused the job, and the time of the next retry.
     backoff: Option<(Instant, Instant)>,
-    /// When to check again whether the first request [may begin](crate::handler::Handler::may_begin).
+    /// When to check again whether the first request [may begin](crate::handler::Handler::admission).
     recheck_at: Option<Instant>,
 }
 
@@ -57,7 +57,7 @@ impl Dispatcher {
         if !pipeline.needs_job() || !self.may_start_job() {
             return false;
         }
-        if !shared.handler.may_begin(&pipeline.waiting[0], &pipeline.responses) {
+        if !shared.handler.admission(&pipeline.responses).may_begin(&pipeline.waiting[0]) {
             (self.backoff, self.recheck_at) = (None, Some(now + IN_FLIGHT_RETRY));
             return false;
         }

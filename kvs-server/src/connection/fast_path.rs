@@ -89,7 +89,7 @@ pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: In
     let Buffers { pipeline, writer, memory, .. } = buffers;
     client.shared.pool.run_here(|| {
         loop {
-            read = client.shared.handler.disk_read_for(pipeline.waiting.range(run.done..).take(PREFETCHED_REQUESTS));
+            read = client.shared.handler.disk.for_keys(pipeline.waiting.range(run.done..).take(PREFETCHED_REQUESTS));
             let (keys, count) = key_batch(pipeline.plain_gets(run.done, is_confirmed));
             if read.is_some() || !run.show(&keys[..count], writer, memory, |get| &pipeline.waiting[get].0.format) {
                 break;
@@ -115,7 +115,7 @@ fn serve_input_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> boo
         while continues {
             let (batch, done) = (InputBatch::of(gets.by_ref()), run.done);
             let keys = batch.commands();
-            continues = client.shared.handler.are_cached(keys) && run.show(keys, writer, memory, |_| &format);
+            continues = client.shared.handler.disk.are_cached(keys) && run.show(keys, writer, memory, |_| &format);
             bytes = batch.end_of(run.done - done).unwrap_or(bytes);
         }
     });

@@ -55,9 +55,11 @@ impl Job {
                 self.handler
                     .prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).filter_map(|(_, work)| work.request()));
             }
-            let (request, work) = match self.waiting.pop_front_if(|next| {
-                next.0.is_confirmed == is_confirmed && self.handler.may_begin(next, &self.responses)
-            }) {
+            let admission = self.handler.admission(&self.responses);
+            let (request, work) = match self
+                .waiting
+                .pop_front_if(|next| next.0.is_confirmed == is_confirmed && admission.may_begin(next))
+            {
                 Some((request, Task::Run(work))) => (request, work),
                 Some((request, Task::Maintain(work))) => {
                     let number = *self.current.insert(request.number);
@@ -98,8 +100,8 @@ impl Job {
     /// The read that the next requests would wait for: first for their keys, and then for pages of collections.
     fn next_disk_read(&mut self) -> Option<Box<dyn DiskRead>> {
         let Self { handler, session, waiting, .. } = self;
-        let of_keys = handler.disk_read_for(waiting.iter().take(PREFETCHED_REQUESTS));
-        of_keys.or_else(|| handler.disk_read_for_pages(waiting.iter_mut().take(PREFETCHED_REQUESTS), session))
+        let of_keys = handler.disk.for_keys(waiting.iter().take(PREFETCHED_REQUESTS));
+        of_keys.or_else(|| handler.disk.for_pages(waiting.iter_mut().take(PREFETCHED_REQUESTS), session))
     }
 
     fn do_request(&mut self, number: u64, work: Request) {
@@ -119,7 +121,7 @@ impl Job {
             self.handler.writes.commit();
         }
         self.waiting.iter_mut().take(PREFETCHED_REQUESTS).for_each(|(request, _)| request.has_waited_for_disk = true);
-        Arc::clone(&self.handler).hold_during(self, read);
+        Arc::clone(&self.handler).disk.hold_during(self, read);
     }
 
     /// Ends the job when a majority has confirmed the leader for its requests, or has failed to.

@@ -1,6 +1,5 @@
 //! Combines the writes of all clients that one thread serves into one commit. The thread passes the writes to the
-//! engine or to the [next round](super::rounds). When it has nothing else to do, it runs that round and requests the
-//! commit.
+//! engine or to its queue. When it has nothing else to do, it runs the next round and requests the commit.
 //!
 //! If each write requested its own commit, the first write would start an fsync alone. The other writes would then have
 //! to wait for a second fsync.

@@ -1,28 +1,20 @@
-//! Defines `Writes`, which takes a request about keys to the store: [`Writes::submit`] sends it on its [`Way`],
-//! and [`Writes::commit`] stores those that have waited as one batch. Reads come here too: one may remove an expired key.
+//! Defines `Writes`, which takes a request about keys to the store: [`Writes::submit`] runs or queues it, and
+//! [`Writes::commit`] stores those that have waited as one batch. Reads come here too: one may remove an expired key.
 //!
-//! Invariant: a thread that has submitted a write [commits](super::write_coalescer) before it goes idle.
+//! Invariants:
+//! * a thread that has submitted a write [commits](super::write_coalescer) before it goes idle;
+//! * if a round leaves writes in the queue, [`Writes::leftovers`] is notified.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_commands::Request;
+use kvs_commands::{Command, Label, Request};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{Action, Completion, Operation, PlainSet, Work};
+use kvs_protocol::Verb;
+use tokio::sync::Notify;
 
-use super::rounds::{MAX_WRITES_OF_CONNECTION, RoundQueue, joins_round};
 use super::write_coalescer;
-use crate::responses::ResponseQueue;
-
-/// Where a request waits before it runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
-    /// Nowhere: reads, plain sets and removals, and all requests of the engine `sled`.
-    AtOnce,
-    /// In this server's queue, for the next round.
-    Round,
-    /// In the queue of the group, whose leader runs the round.
-    Group,
-}
 
 /// A request in the engine's terms.
 pub(super) struct Submission {
@@ -34,47 +26,56 @@ pub(super) struct Submission {
 
 pub(crate) struct Writes {
     store: Arc<dyn Store>,
-    rounds: RoundQueue,
-    /// The way of a write that depends on the values of its keys.
-    way: Way,
+    is_of_group: bool,
+    /// Whether the engine has queued a write that no running round has seen.
+    has_queued: AtomicBool,
+    pub(crate) leftovers: Notify,
 }
 
 impl Writes {
-    pub(super) fn new(store: Arc<dyn Store>, is_replicated: bool) -> Self {
-        let way = match (is_replicated, store.has_rounds()) {
-            (true, _) => Way::Group,
-            (false, true) => Way::Round,
-            (false, false) => Way::AtOnce,
-        };
-        Self { store, rounds: RoundQueue::default(), way }
+    pub(super) fn new(store: Arc<dyn Store>, is_of_group: bool) -> Self {
+        Self { store, is_of_group, has_queued: AtomicBool::new(false), leftovers: Notify::new() }
     }
 
     pub(crate) fn is_of_group(&self) -> bool {
-        self.way == Way::Group
+        self.is_of_group
     }
 
-    pub(crate) const fn rounds(&self) -> &RoundQueue {
-        &self.rounds
+    pub(crate) fn has_queued(&self) -> bool {
+        self.has_queued.load(Ordering::Relaxed)
     }
 
+    /// Whether a request may wait in the engine's queue. On a single server, it must be a write that depends on the
+    /// values of its keys. In a group, reads share the confirmation of the leader, as writes share a commit.
     #[inline]
-    pub(super) fn way_of(&self, request: &Request) -> Way {
-        if self.way == Way::Round && !joins_round(request) { Way::AtOnce } else { self.way }
+    pub(super) fn may_queue(&self, request: &Request) -> bool {
+        match request {
+            _ if self.is_of_group => true,
+            Request::Verb(Verb::Update(_), _) => request.is_write() && request.label().0 != Label::Set,
+            Request::Verb(Verb::SetIf { .. } | Verb::Take { .. }, _) => true,
+            Request::Command(command) => command.needs_draft() && request.is_write(),
+            // A transaction's other commands run at once, and so would pass the waiting writes.
+            Request::Transaction(commands) => commands.iter().all(Command::needs_draft) && request.is_write(),
+            _ => false,
+        }
     }
 
-    /// Sends a request on its way. Its completion gets the result when all that it has read or changed is durable.
+    /// Passes a request to the store. Its completion gets the result when all that it has read or changed is durable.
     #[inline]
-    pub(super) fn submit(&self, way: Way, Submission { work, completion, has_open_reply }: Submission) {
-        // In a group, reads share the confirmation of the leader, as writes share a commit.
-        let needs_commit = way != Way::AtOnce || !matches!(&work, Work::Operation(operation) if is_read(operation));
+    pub(super) fn submit(&self, may_queue: bool, Submission { work, completion, has_open_reply }: Submission) {
+        let needs_commit = may_queue || !matches!(&work, Work::Operation(operation) if is_read(operation));
         if needs_commit {
             write_coalescer::begin_write();
         }
-        match (way, work) {
-            (Way::Round, work) => self.rounds.join(work, completion, has_open_reply),
-            (_, Work::Operation(operation)) if needs_commit => self.store.enqueue(operation, completion),
-            (_, Work::Operation(operation)) => self.store.submit(operation, completion),
-            (_, Work::Program(program)) => self.store.run(program, completion),
+        match work {
+            work if may_queue => {
+                if self.store.queue(work, completion, has_open_reply) {
+                    self.has_queued.swap(true, Ordering::AcqRel);
+                }
+            }
+            Work::Operation(operation) if needs_commit => self.store.enqueue(operation, completion),
+            Work::Operation(operation) => self.store.submit(operation, completion),
+            Work::Program(program) => self.store.run(program, completion),
         }
     }
 
@@ -87,8 +88,8 @@ impl Writes {
     /// If this thread has writes, runs the next round, which appends one batch to the log, and requests the fsync.
     pub(crate) fn commit(&self) {
         if write_coalescer::take_writes() {
-            if self.rounds.has_waiting() {
-                self.rounds.run_next(&*self.store);
+            if self.has_queued() {
+                self.run_round();
             }
             self.store.kick();
         }
@@ -100,20 +101,14 @@ impl Writes {
         self.commit();
     }
 
-    /// Whether a request may begin after the writes of its connection that wait for a round. Runs that round, unless
-    /// the request can join it.
-    #[inline]
-    pub(super) fn may_follow(&self, request: &Request, responses: &ResponseQueue) -> bool {
-        // A request that has taken effect only changes the session, as `MULTI` does.
-        if self.way != Way::Round || responses.waiting_writes() == 0 || request.has_taken_effect() {
-            return true;
+    /// Waits for a running round, and runs the next one. The caller must request the commit.
+    pub(super) fn run_round(&self) {
+        // The swaps order this round after each write that has set the flag.
+        self.has_queued.swap(false, Ordering::AcqRel);
+        if self.store.run_queued() {
+            self.has_queued.swap(true, Ordering::AcqRel);
+            self.leftovers.notify_one();
         }
-        let max_writes = if joins_round(request) { MAX_WRITES_OF_CONNECTION - 1 } else { 0 };
-        if responses.waiting_writes() > max_writes {
-            write_coalescer::begin_write();
-            self.rounds.run_next(&*self.store);
-        }
-        responses.waiting_writes() <= max_writes
     }
 }
 

@@ -2,7 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
-use std::collections::VecDeque;
 use std::sync::mpsc::channel;
 
 use kvs_engine::Error::{Io, KeyNotFound, NoSpace, TooLarge};
@@ -35,14 +34,13 @@ fn length(store: &KvStore) -> Result<Outcome> {
 
 /// Returns the results, and the number of rounds that the requests have needed.
 fn run_rounds(store: &KvStore, works: impl IntoIterator<Item = Work>) -> (Vec<Result<Outcome>>, u64) {
-    let (mut waiting, mut results, mut rounds) = (VecDeque::new(), Vec::new(), 0);
+    let (mut results, mut rounds) = (Vec::new(), 1);
     for work in works {
         let (sender, result) = channel();
-        waiting.push_back((work, Completion::call(move |result| drop(sender.send(result)))));
+        assert!(store.queue(work, Completion::call(move |result| drop(sender.send(result))), false));
         results.push(result);
     }
-    while !waiting.is_empty() {
-        store.run_round(&mut waiting);
+    while store.run_queued() {
         rounds += 1;
     }
     store.kick();

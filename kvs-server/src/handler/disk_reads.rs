@@ -1,0 +1,65 @@
+//! Defines `DiskReads`, which finds the records that requests would wait for, and reads them on other threads.
+
+use std::sync::Arc;
+
+use kvs_commands::{Request, Scripts};
+use kvs_engine::DiskRead;
+use kvs_engine::dynamic::Store;
+
+use super::disk_queue::DiskQueue;
+use crate::access::Session;
+use crate::responses::pending::WaitingRequest;
+
+pub(crate) struct DiskReads {
+    store: Arc<dyn Store>,
+    scripts: Arc<Scripts>,
+    queue: DiskQueue,
+}
+
+impl DiskReads {
+    pub(super) fn new(store: Arc<dyn Store>, scripts: Arc<Scripts>) -> Self {
+        Self { store, scripts, queue: DiskQueue::default() }
+    }
+
+    /// The read from the disk that these requests would wait for; `None` if their records are probably in memory. Skips
+    /// the requests that have already waited.
+    pub(crate) fn for_keys<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a WaitingRequest> + 'a,
+    ) -> Option<Box<dyn DiskRead>> {
+        let unread =
+            requests.filter(|(request, _)| !request.has_waited_for_disk).filter_map(|(_, work)| work.request());
+        self.store.disk_read_for(&mut unread.flat_map(Request::keys))
+    }
+
+    /// Whether the records of these keys are probably in memory.
+    pub(crate) fn are_cached(&self, keys: &[&[u8]]) -> bool {
+        self.store.disk_read_for(&mut keys.iter().copied().map(Into::into)).is_none()
+    }
+
+    /// The read of the next cold page of each request, for the requests that need a collection.
+    pub(crate) fn for_pages<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a mut WaitingRequest>,
+        session: &Session,
+    ) -> Option<Box<dyn DiskRead>> {
+        let read_for = |(pending, work): &mut WaitingRequest| {
+            let request = work.request().filter(|request| request.has_rehearsal())?;
+            // A rehearsal that finds nothing, or that panics, is not repeated.
+            let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
+            if !session.permits(request.role(), || request.scope()) {
+                return None;
+            }
+            let read = self.store.rehearse(&|draft| request.rehearse(draft, &self.scripts))?;
+            pending.page_waits_left = waits_left;
+            Some(read)
+        };
+        let reads: Vec<_> = requests.filter_map(read_for).collect();
+        (!reads.is_empty()).then(|| Box::new(reads) as _)
+    }
+
+    /// Drops `held` when a read has ended, which runs on another thread.
+    pub(crate) fn hold_during(&self, held: impl Send + 'static, read: Box<dyn DiskRead>) {
+        self.queue.hold(held, read);
+    }
+}
