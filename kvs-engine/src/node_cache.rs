@@ -121,6 +121,10 @@ impl NodeCache {
         keys
     }
 
+    pub(crate) fn node_and_journal_bytes(&self) -> (u64, u64) {
+        (self.totals.other_bytes.load(Relaxed) as u64, self.totals.journal_bytes.load(Relaxed) as u64)
+    }
+
     /// The memory in use, in bytes.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {

@@ -65,6 +65,10 @@ pub struct Stats {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction_cause: Option<EvictionCause>,
+    /// Memory of the cached nodes of collections, and that of their journals, in bytes.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub collection_bytes: Option<(u64, u64)>,
 }
 
 /// The limit that makes a store evict its cache.

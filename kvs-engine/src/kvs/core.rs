@@ -266,6 +266,7 @@ impl Core {
             read_only: log.space.check_growth() == Err(Error::NoSpace),
             append_stall_us: log.commit.stall_us(),
             checkpoints,
+            collection_bytes: Some(self.updater.nodes.node_and_journal_bytes()),
             ..counters
         }
     }

@@ -47,7 +47,7 @@ pub(crate) struct Step {
 #[derive(Default)]
 pub(super) struct Totals {
     pub(super) journal_bytes: AtomicUsize,
-    other_bytes: AtomicUsize,
+    pub(super) other_bytes: AtomicUsize,
 }
 
 impl Totals {

@@ -148,10 +148,16 @@ const PANELS: &[Panel] = &[
         "Does the cache lose its keys before they expire?",
     ),
     lines(
-        "Memory of the index",
+        "Memory of the index and of collections",
         Bytes,
-        &[("sum by (namespace, pod) (kvs_engine_index_memory_bytes{S})", "{{namespace}}/{{pod}}")],
-        "How much memory do the keys use?",
+        &[
+            ("sum by (namespace, pod) (kvs_engine_index_memory_bytes{S})", "index: {{namespace}}/{{pod}}"),
+            (
+                "sum by (namespace, pod, kind) (kvs_engine_collection_memory_bytes{S})",
+                "{{kind}}: {{namespace}}/{{pod}}",
+            ),
+        ],
+        "How much memory do the keys and large collections use?",
     ),
     lines(
         "Volume used",

@@ -202,6 +202,9 @@ catalogue! {
         "Will the next start fail?");
     ENGINE_INDEX_BYTES = gauge("kvs_engine_index_memory_bytes", Bytes, &[],
         "Memory used by the index.", "How much memory do the keys use?");
+    ENGINE_COLLECTION_BYTES = gauge("kvs_engine_collection_memory_bytes", Bytes, &["kind"],
+        "Memory used by large collections: `nodes` are cached pages, and `journals` are recent changes that a restart or a failover must read again.",
+        "How much memory do large collections use?");
     ENGINE_READ_ONLY = gauge("kvs_engine_read_only", Flag, &[],
         "1 while the store is read-only because the volume is full.", "Are writes refused?");
     ENGINE_POISONED = gauge("kvs_engine_poisoned", Flag, &[],
