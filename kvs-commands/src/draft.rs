@@ -2,6 +2,7 @@
 //! stores the command's changes as one atomic step.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
 use kvs_engine::database::{OWN, is_internal, split, stored_key};
@@ -190,8 +191,8 @@ impl<'a, 's> Draft<'a, 's> {
     }
 
     /// A value that belongs to the store itself. All keys must be locked.
-    pub(crate) fn own(&mut self, name: &str) -> Result<Option<Vec<u8>>> {
-        Ok(self.keys.get(&[OWN, name.as_bytes()].concat())?.map(|held| held.value))
+    pub(crate) fn own(&mut self, name: &str) -> Result<Option<Rc<Held>>> {
+        Ok(self.keys.get_shared(&[OWN, name.as_bytes()].concat())?)
     }
 
     /// Stores or removes such a [value](Self::own).

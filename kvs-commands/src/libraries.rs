@@ -10,11 +10,11 @@ use kvs_protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use crate::draft::Draft;
-use crate::lua::Script;
+use crate::lua::{Callee, Script};
 use crate::value::{Failure, Result, Value};
 
 const INDEX: &str = "functions";
-/// The size of the index, which each call reads, in bytes.
+/// The size of the index, which each round with a call reads, in bytes.
 const MAX_INDEX_BYTES: usize = 256 * 1024;
 
 /// The libraries, by name.
@@ -37,24 +37,31 @@ pub(crate) struct Function {
 
 impl Libraries {
     pub(crate) fn read(draft: &mut Draft) -> Result<Self> {
-        draft.own(INDEX)?.map_or(Ok(Self::default()), |index| serde_json::from_slice(&index).map_err(|_| damaged()))
+        draft
+            .own(INDEX)?
+            .map_or(Ok(Self::default()), |index| serde_json::from_slice(&index.value).map_err(|_| damaged()))
     }
 
     pub(crate) fn source(draft: &mut Draft, name: &str) -> Result<Vec<u8>> {
-        draft.own(&key_of(name))?.ok_or_else(damaged)
+        draft.own(&key_of(name))?.map(|source| source.value.clone()).ok_or_else(damaged)
     }
 
-    /// The script of a function's library, and whether the function has the flag `no-writes`.
-    pub(crate) fn script_for(&self, draft: &mut Draft, function: &[u8]) -> Result<(Arc<Script>, bool)> {
-        let (name, library, function) = self.find(function).ok_or_else(|| Failure::invalid("Function not found"))?;
-        let script = match draft.scripts.find(library.digest.as_bytes()) {
-            Some(script) => script,
-            None => {
-                let source = Self::source(draft, name)?;
-                draft.scripts.load(&script_of(split_header(&source)?.1))?
-            }
-        };
-        Ok((script, function.flags.iter().any(|flag| flag == "no-writes")))
+    /// A function, and the script of its library.
+    pub(crate) fn callee(draft: &mut Draft, name: &[u8]) -> Result<(Arc<Callee>, Arc<Script>)> {
+        let (not_found, scripts) = (|| Failure::invalid("Function not found"), draft.scripts);
+        let (index, name) = (draft.own(INDEX)?.ok_or_else(not_found)?, name.to_ascii_lowercase());
+        if let Some(callee) = scripts.callees.with(&index.value, |known| known.get(&name).cloned())
+            && let Some(script) = scripts.find(callee.digest.as_bytes())
+        {
+            return Ok((callee, script));
+        }
+        let libraries = Self::read(draft)?;
+        let (library, function) = libraries.find(&name).ok_or_else(not_found)?;
+        let script = scripts.load(&script_of(split_header(&Self::source(draft, library)?)?.1))?;
+        let is_read_only = function.flags.iter().any(|flag| flag == "no-writes");
+        let callee = Arc::new(Callee { name: function.name.clone(), digest: script.digest().into(), is_read_only });
+        scripts.callees.with(&index.value, |known| known.insert(name, Arc::clone(&callee)));
+        Ok((callee, script))
     }
 
     /// Adds a library, and returns its name.
@@ -91,9 +98,8 @@ impl Libraries {
         self.0.keys().cloned().collect::<Vec<_>>().iter().try_for_each(|name| self.remove(draft, name).map(drop))
     }
 
-    fn find(&self, wanted: &[u8]) -> Option<(&String, &Library, &Function)> {
-        let mut all =
-            self.0.iter().flat_map(|(name, library)| library.functions.iter().map(move |it| (name, library, it)));
+    fn find(&self, wanted: &[u8]) -> Option<(&String, &Function)> {
+        let mut all = self.0.iter().flat_map(|(name, library)| library.functions.iter().map(move |it| (name, it)));
         all.find(|(.., function)| wanted.eq_ignore_ascii_case(function.name.as_bytes()))
     }
 

@@ -7,6 +7,7 @@
 
 mod bit;
 mod cache;
+mod callees;
 mod cjson;
 mod cmsgpack;
 mod commands;
@@ -34,6 +35,7 @@ use std::time::Duration;
 use kvs_engine::limits::ProgramLimits;
 
 use self::cache::Cache;
+pub(crate) use self::callees::{Callee, Callees};
 pub(crate) use self::script::Script;
 use self::state::State;
 use crate::credit::Accounts;
@@ -50,6 +52,7 @@ pub struct Scripts {
     program_limits: ProgramLimits,
     pub(crate) shards: OnceLock<Arc<Shards>>,
     pub(crate) accounts: Accounts,
+    pub(crate) callees: Callees,
 }
 
 impl Default for Scripts {
@@ -80,6 +83,7 @@ impl Scripts {
             program_limits,
             shards: OnceLock::new(),
             accounts: Accounts::default(),
+            callees: Callees::default(),
         }
     }
 

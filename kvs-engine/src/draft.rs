@@ -81,6 +81,8 @@ pub struct Draft<'a> {
     changes: Changes,
     /// Heads as the source has them.
     parsed: BTreeMap<Vec<u8>, Rc<Collection>>,
+    /// The last key of [`get_shared`](Self::get_shared), as the source has it.
+    shared: Option<(Vec<u8>, Rc<Held>)>,
     trees: Trees,
     has_missed: bool,
     /// The collections whose journals are to be retired.
@@ -133,6 +135,7 @@ impl<'a> Draft<'a> {
             source,
             changes: Changes::default(),
             parsed: BTreeMap::new(),
+            shared: None,
             trees: Trees::default(),
             has_missed: false,
             idle: Vec::new(),
@@ -202,6 +205,21 @@ impl<'a> Draft<'a> {
     /// The errors of the [`Source`].
     pub fn get(&mut self, key: &[u8]) -> Result<Option<Held>> {
         self.read(key, true)
+    }
+
+    /// Like [`get`](Self::get), for a key that many requests of a round read. The source is asked only once.
+    ///
+    /// # Errors
+    /// The errors of the [`Source`].
+    #[doc(hidden)]
+    pub fn get_shared(&mut self, key: &[u8]) -> Result<Option<Rc<Held>>> {
+        if self.changes.get(key).is_some() {
+            return Ok(self.get(key)?.map(Rc::new));
+        }
+        if self.shared.as_ref().is_none_or(|(known, _)| known != key) {
+            self.shared = self.get(key)?.map(|held| (key.to_vec(), Rc::new(held)));
+        }
+        Ok(self.shared.as_ref().map(|(_, held)| Rc::clone(held)))
     }
 
     /// Like [`get`](Self::get), for a key that must be a string.

@@ -32,8 +32,8 @@ pub(super) const ROWS: &[Row] = &[
 
 /// `FCALL function numkeys [key ...] [argument ...]`.
 fn fcall(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let name = args.word();
-    let (script, is_read_only) = Libraries::read(draft)?.script_for(draft, name)?;
+    let (callee, script) = Libraries::callee(draft, args.word())?;
+    let (name, is_read_only) = (callee.name.as_bytes(), callee.is_read_only);
     let (keys, arguments) = split_keys(&mut args)?;
     if args.command == "fcall_ro" && !is_read_only {
         return Err(Failure::invalid("Can not execute a script with write flag using *_ro command."));
