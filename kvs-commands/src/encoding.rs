@@ -6,16 +6,20 @@
 use kvs_engine::Outcome;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
-use kvs_protocol::resp::write::{write_array, write_bulk, write_integer, write_map, write_set};
+use kvs_protocol::resp::write::{write_array, write_bulk, write_map, write_set};
 
 use crate::value::{Blocked, Failure, Result, Value};
 use crate::wait::Wait;
+
+/// Room for an integer, or for the length and the line ends of a string.
+const FRAMING_BYTES: usize = 24;
 
 /// The outcome that carries the result of a command.
 #[must_use]
 pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
     let encode = |value: &Value| {
-        let mut reply = Vec::new();
+        let mut reply =
+            Vec::with_capacity(FRAMING_BYTES + if let Value::Bytes(bytes) = value { bytes.len() } else { 0 });
         write_value(&mut reply, value, version);
         reply
     };
@@ -51,6 +55,13 @@ pub(crate) fn unwrap(outcome: Outcome) -> Result<Vec<u8>> {
     Err(failure.unwrap_or_else(|| Failure { code: ErrorCode::Internal, text: "ERR the reply is not valid".to_owned() }))
 }
 
+/// Writes an integer without `std::fmt`, which takes four times as long.
+pub(crate) fn write_integer(out: &mut Vec<u8>, number: i64) {
+    out.push(b':');
+    serde_json::to_writer(&mut *out, &number).expect("a vector accepts all bytes");
+    out.extend_from_slice(b"\r\n");
+}
+
 pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value, version: Version) {
     let is_resp3 = version == Version::Three;
     match value {
@@ -58,7 +69,7 @@ pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value, version: Version) {
         Value::Nil | Value::NilArray => version.write_null(out),
         Value::Status(text) => write_line(out, b'+', text),
         Value::Error(failure) => write_failure(out, failure),
-        Value::Integer(number) => write_integer(out, number),
+        Value::Integer(number) => write_integer(out, *number),
         Value::Bytes(bytes) => write_bulk(out, bytes),
         Value::Array(items) | Value::Set(items) => {
             let write_header = if is_resp3 && matches!(value, Value::Set(_)) { write_set } else { write_array };
@@ -83,7 +94,7 @@ pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value, version: Version) {
         Value::Double(number) if is_resp3 => write_line(out, b',', &format_double(*number)),
         Value::Double(number) => write_bulk(out, format_double(*number).as_bytes()),
         Value::Bool(truth) if is_resp3 => write_line(out, b'#', if *truth { "t" } else { "f" }),
-        Value::Bool(truth) => write_integer(out, u8::from(*truth)),
+        Value::Bool(truth) => write_integer(out, i64::from(*truth)),
         Value::BigNumber(digits) if is_resp3 => write_line(out, b'(', digits),
         Value::BigNumber(digits) => write_bulk(out, digits.as_bytes()),
         Value::Verbatim(format, text) if is_resp3 => {

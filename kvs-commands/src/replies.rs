@@ -5,9 +5,9 @@
 use kvs_engine::{Outcome, WRONG_TYPE};
 use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
-use kvs_protocol::resp::write::{write_array, write_bulk, write_integer};
+use kvs_protocol::resp::write::{write_array, write_bulk};
 
-use crate::encoding::{unwrap, write_failure};
+use crate::encoding::{unwrap, write_failure, write_integer};
 use crate::statistics::CommandId;
 use crate::value::{Failure, Result};
 
@@ -88,7 +88,7 @@ impl Format {
 #[derive(Debug, Default)]
 pub struct Replies {
     /// The number of keys that the current command has found so far.
-    sum: u64,
+    sum: i64,
     /// The first error of the current command.
     failed: Option<Failure>,
     /// Whether the client may not read. One error then replaces the current array, as clients expect.
@@ -143,7 +143,7 @@ impl Replies {
 
     fn add(&mut self, result: Result<Outcome>, is_last: bool, out: &mut Vec<u8>) {
         match result {
-            Ok(outcome) => self.sum += u64::from(matches!(outcome, Outcome::Value(Some(reply)) if reply == b":1\r\n")),
+            Ok(outcome) => self.sum += i64::from(matches!(outcome, Outcome::Value(Some(reply)) if reply == b":1\r\n")),
             Err(failure) => drop(self.failed.get_or_insert(failure)),
         }
         if is_last {

@@ -207,6 +207,12 @@ pub(crate) fn parse_stream_id(label: &[u8]) -> Option<u128> {
     Some(u128::from(milliseconds.parse::<u64>().ok()?) << 64 | u128::from(sequence.parse::<u64>().ok()?))
 }
 
+/// Parses an integer in its canonical form: without leading zeros, spaces or a plus sign.
+pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
+    let is_canonical = matches!(text, b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+    str::from_utf8(text).ok().filter(|_| is_canonical)?.parse().ok()
+}
+
 pub(crate) fn parse_hex(digits: &[u8]) -> Option<u128> {
     let add = |number: u128, &digit: &u8| Some(number << 4 | u128::from(char::from(digit).to_digit(16)?));
     digits.iter().try_fold(0, add).filter(|_| (1..=32).contains(&digits.len()))

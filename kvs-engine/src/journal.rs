@@ -159,6 +159,7 @@ pub(crate) fn write_patch(offset: usize, removed: usize, added: &[u8], patches: 
     Item::Inline(added).write(patches);
 }
 
+#[inline]
 fn parse_patch<'a>(parser: &mut Parser<'a>) -> Option<(Range<usize>, &'a [u8])> {
     let mut number = || parser.skip(b',').then(|| parser.number())?;
     let (offset, removed, length) = (number()?, number()?, number()?);

@@ -119,7 +119,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 return CloseReason::Unauthenticated;
             }
             let socket = self.transport.socket();
-            if let Some(reason) = waits::resume(&self.client, &mut self.intake, &mut self.buffers, socket, now) {
+            if self.buffers.has_waits()
+                && let Some(reason) = waits::resume(&self.client, &mut self.intake, &mut self.buffers, socket, now)
+            {
                 return reason;
             }
             has_more = self.process_requests(now);
@@ -136,11 +138,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 cohort::wait_for_others().await;
             }
             let event = loop {
-                let input = self.intake.plan_read(&mut self.buffers, self.dispatcher.retry_at().is_some());
+                // Without a partial request, the plan can wait until the output is sent.
+                let mut input = self.buffers.reader.has_input().then(|| self.plan_read());
+                let mut has_waited = false;
                 let event = std::future::poll_fn(|context| {
-                    let event = self.poll_event(context, input);
+                    // A client that does not pipeline sends nothing before its response, so skip the read.
+                    if has_waited && self.buffers.pipeline.len() == 1 && self.has_work() {
+                        return Poll::Ready(Ok(Event::Woken));
+                    }
+                    let event = self.poll_event(context, &mut input);
                     if event.is_pending() {
-                        turn_began = None;
+                        (turn_began, has_waited) = (None, true);
                     }
                     event
                 })
@@ -171,12 +179,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit
     /// while more input is waiting.
     fn process_requests(&mut self, now: Instant) -> bool {
-        waits::write_messages(&self.intake, &mut self.buffers);
+        if self.buffers.has_waits() {
+            waits::write_messages(&self.intake, &mut self.buffers);
+        }
         let has_input = self.buffers.reader.has_input();
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
         // Report the activity before running the requests, too. With the pool `inline`, the requests run on this
         // thread, so a hung engine would prevent the report at the end of this function.
-        self.report_activity(now);
+        let reported_requests = (!self.buffers.pipeline.waiting.is_empty()).then(|| {
+            self.report_activity(now);
+            self.buffers.pipeline.len()
+        });
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();
         let Buffers { pipeline, writer, .. } = &mut self.buffers;
@@ -184,10 +197,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if writer.has_unknown_outcome() {
             self.intake.stop(CloseReason::OutcomeUnknown);
         }
-        waits::update(&self.client, &mut self.intake, &mut self.buffers, blocked);
+        let has_waits = blocked.is_some() || self.buffers.has_waits();
+        if has_waits {
+            waits::update(&self.client, &mut self.intake, &mut self.buffers, blocked);
+        }
         self.buffers.record_memory();
         self.buffers.describe_memory();
-        self.report_activity(now);
+        if has_waits || reported_requests != Some(self.buffers.pipeline.len()) {
+            self.report_activity(now);
+        }
         has_more
     }
 
@@ -214,12 +232,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         !(self.buffers.owes_responses() || self.buffers.reader.has_input() || needs_pass || is_closing)
     }
 
+    fn plan_read(&mut self) -> Input {
+        self.intake.plan_read(&mut self.buffers, self.dispatcher.retry_at().is_some())
+    }
+
     /// Polls for the next event: first writes pending output, then reads input, then waits for a wake-up or the timer.
-    fn poll_event(&mut self, context: &mut Context<'_>, input: Input) -> Poll<io::Result<Event>> {
-        let Buffers { reader, pipeline, writer, .. } = &mut self.buffers;
-        if let Poll::Ready(count) = self.transport.poll_write(context, writer.output.unread())? {
+    fn poll_event(&mut self, context: &mut Context<'_>, input: &mut Option<Input>) -> Poll<io::Result<Event>> {
+        if let Poll::Ready(count) = self.transport.poll_write(context, self.buffers.writer.output.unread())? {
             return Poll::Ready(Ok(Event::Wrote(count)));
         }
+        let input = *input.get_or_insert_with(|| self.plan_read());
+        let Buffers { reader, pipeline, writer, .. } = &mut self.buffers;
         let read = match input {
             Input::Buffer => self.transport.poll_read(context, reader.buffer().space())?,
             Input::Discard => self.transport.poll_read(context, &mut vec![0; DISCARD_BYTES])?,
@@ -238,7 +261,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             writer.output.start_clock(clock::now());
         }
         pipeline.responses.register_waker(context.waker());
-        if self.has_work() || waits::poll(context, &mut self.intake, &mut self.buffers).is_ready() {
+        if self.has_work()
+            || self.buffers.has_waits() && waits::poll(context, &mut self.intake, &mut self.buffers).is_ready()
+        {
             return Poll::Ready(Ok(Event::Woken));
         }
         ready!(self.deadlines.poll_timer(context, &self.intake, &self.buffers, self.dispatcher.retry_at()));

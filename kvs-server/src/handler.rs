@@ -42,6 +42,7 @@ use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
+use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
 use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
@@ -141,10 +142,12 @@ impl Handler {
     }
 
     /// Prefetches the keys of the next requests in one batch. Skips a single key, which gains nothing from prefetching.
-    pub(crate) fn prefetch<'a>(&self, requests: impl Iterator<Item = &'a Request>) {
-        let (keys, count) = key_batch(requests.filter_map(Request::first_key));
-        if count > 1 {
-            self.store.prefetch(&keys[..count]);
+    pub(crate) fn prefetch(&self, waiting: &WaitingRequests) {
+        let keys = waiting.iter().take(PREFETCHED_REQUESTS).filter_map(|(_, work)| work.request()?.first_key());
+        if waiting.len() > 1
+            && let (keys, count @ 2..) = &key_batch(keys)
+        {
+            self.store.prefetch(&keys[..*count]);
         }
     }
 

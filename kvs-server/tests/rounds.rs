@@ -51,7 +51,7 @@ fn no_request_passes_a_waiting_write_of_its_connection() {
 }
 
 #[test]
-fn pipelined_pushes_share_their_pages() {
+fn pipelined_pushes_share_their_pages_whose_memory_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     let server = Process::start(directory.path(), &[]);
     let lines = vec![format!("LPUSH list {}", "v".repeat(150)); 1000];
@@ -59,6 +59,14 @@ fn pipelined_pushes_share_their_pages() {
     // Alone, a push logs about 2,500 bytes.
     let bytes = server.metric("kvs_wal_written_bytes_total") / 1000.0;
     assert!(bytes < 1500.0, "{bytes} bytes for each push");
+    for kind in ["nodes", "journals"] {
+        let bytes = || server.metric(&format!("kvs_engine_collection_memory_bytes{{kind=\"{kind}\"}}"));
+        until(kind, || {
+            (pipeline(&mut Client::connect(server.addr), &lines[..1]).len() == 1 && bytes() > 0.0).then_some(())
+        });
+    }
+    assert_eq!(Client::connect(server.addr).ask(&["DEL", "list"]), Number(1));
+    assert_eq!(server.metric(r#"kvs_engine_collection_memory_bytes{kind="journals"}"#), 0.0);
 }
 
 #[test]

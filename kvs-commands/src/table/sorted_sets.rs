@@ -80,7 +80,7 @@ impl Options {
     /// Reads the options, and checks that pairs of a score and a member follow.
     fn parse(args: &mut Args) -> Result<Self> {
         let mut options = Self { adds: args.command == "zincrby", ..Self::default() };
-        while let Some(word) = args.rest().first() {
+        while let Some(word @ [b'A'..=b'z', ..]) = args.rest().first() {
             *match &lower(word)[..] {
                 "nx" => &mut options.only_new,
                 "xx" => &mut options.only_existing,

@@ -14,8 +14,8 @@ use super::pages::{MAX_INLINE_BYTES, Pages};
 use super::tree::{Element, Found, MAX_NODE_BYTES, MIN_BULK_ELEMENTS, Target, Tree};
 use crate::error::Result;
 use crate::head::entry::{Entry, Item, Parser};
-use crate::head::hex_digits;
 use crate::head::node::Node;
+use crate::head::{hex_digits, parse_integer};
 
 /// One call of a scan ends early after this many bytes, so that a scan can read long elements with any count.
 const MAX_SCAN_BYTES: usize = 16 * 1024 * 1024;
@@ -180,8 +180,8 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
 
     /// The rank that keeps a small set of integers in numeric order; `None` if a member is not an integer.
     fn rank_among_integers(&self, name: &[u8]) -> Option<u64> {
-        let new = integer(name)?;
-        self.tree.root.entries().map(|entry| Some(u64::from(integer(entry.name?.inline()?)? < new))).sum()
+        let new = parse_integer(name)?;
+        self.tree.root.entries().map(|entry| Some(u64::from(parse_integer(entry.name?.inline()?)? < new))).sum()
     }
 
     /// Leaves the small form. The root may then be too long, until the next change splits it.
@@ -204,7 +204,7 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         let root = &mut *self.tree.root;
         if root.is_leaf() && !is_small(root) && root.first_page().is_none() {
             let mut entries: Vec<_> = root.entries().map(|entry| Entry { label: b"", ..entry }).collect();
-            entries.sort_by_cached_key(|entry| integer(entry.name?.inline()?));
+            entries.sort_by_cached_key(|entry| parse_integer(entry.name?.inline()?));
             *root = Arc::new(Node::new(0, entries));
         }
     }
@@ -213,10 +213,4 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
 /// Whether the tree of names with this root has the small form.
 pub(super) fn is_small(root: &Node) -> bool {
     root.is_leaf() && Parser(root.text_from(0)).label().is_none_or(<[u8]>::is_empty)
-}
-
-/// The number that a name spells, without a plus sign or leading zeros.
-fn integer(name: &[u8]) -> Option<i64> {
-    let is_canonical = matches!(name, b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
-    str::from_utf8(name).ok().filter(|_| is_canonical)?.parse().ok()
 }

@@ -5,6 +5,7 @@
 
 use super::{Draft, Held, decimal, version_of};
 use crate::error::{Error, Result};
+use crate::head::parse_integer;
 use crate::operation::{Action, Expected, Expiry, Mutation, Operation, Outcome};
 
 impl Draft<'_> {
@@ -145,13 +146,6 @@ fn holds(draft: &mut Draft<'_>, key: &[u8], condition: &Expected) -> Result<bool
         Expected::Value(value) => draft.get_string(key)?.is_some_and(|held| held.value == *value),
         Expected::Version(version) => version_of(draft.get(key)?.as_ref()) == *version,
     })
-}
-
-/// Parses an integer in its canonical form: without leading zeros, spaces or a plus sign.
-fn parse_integer(value: &[u8]) -> Option<i64> {
-    let text = std::str::from_utf8(value).ok()?;
-    let number: i64 = text.parse().ok()?;
-    (number.to_string() == text).then_some(number)
 }
 
 fn wrong(reason: &'static str) -> Error {

@@ -201,8 +201,12 @@ impl<'a> Parser<'a> {
 }
 
 /// Appends a decimal number, without the cost of `std::fmt`.
+#[inline]
 pub(crate) fn write_number(number: u64, text: &mut Vec<u8>) {
-    text.extend_from_slice(digits_of(number, &mut [0; _]));
+    match u8::try_from(number) {
+        Ok(digit @ 0..10) => text.push(b'0' + digit),
+        _ => text.extend_from_slice(digits_of(number, &mut [0; _])),
+    }
 }
 
 /// Writes a decimal number to the end of a buffer, and returns its digits.

@@ -72,6 +72,13 @@ impl Buffers {
         self.blocking.as_ref().is_some_and(|blocking| blocking.is_parked())
     }
 
+    /// Whether [`waits`](super::waits) may have work.
+    #[inline]
+    pub(super) fn has_waits(&self) -> bool {
+        let has_inbox = self.pipeline.responses.resp_client.get().is_some_and(|it| it.invalidations().is_some());
+        has_inbox || self.subscriber().is_some() || self.blocking.is_some() || self.writer.is_watching()
+    }
+
     /// Whether the client waits for other clients: it is blocked, has subscribed, or watches.
     pub(super) fn is_listening(&self) -> bool {
         self.is_blocked() || self.subscriber().is_some_and(Subscriber::is_subscribed) || self.writer.is_watching()
@@ -137,10 +144,11 @@ impl Buffers {
     /// has no room.
     pub(super) fn reserve_input(&mut self, may_overdraw: bool) -> bool {
         let (held_bytes, needed_bytes) = (self.reader.capacity_bytes(), self.reader.buffer().capacity_needed_bytes());
+        if needed_bytes <= held_bytes {
+            return true;
+        }
         let used_bytes = self.used_bytes() - held_bytes + needed_bytes;
-        needed_bytes <= held_bytes
-            || self.memory.try_set(used_bytes, used_bytes)
-            || may_overdraw && self.memory.try_overdraw(used_bytes)
+        self.memory.try_set(used_bytes, used_bytes) || may_overdraw && self.memory.try_overdraw(used_bytes)
     }
 
     /// Frees spare buffers and discards a large queued transaction, if other connections need the memory.

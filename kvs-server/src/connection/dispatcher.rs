@@ -40,6 +40,9 @@ impl Dispatcher {
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
         self.recheck_at = None;
+        if buffers.pipeline.waiting.is_empty() {
+            return false;
+        }
         match fast_path::serve_waiting_gets(&self.client, buffers, now) {
             Rest::WaitsForTurn => return true,
             Rest::WaitsForDisk(read) if buffers.pipeline.needs_job() => {

@@ -64,7 +64,7 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
 /// Takes the GETs at the start of the undecoded input, and then the SETs. Returns whether it has taken any.
 pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     // In a group, requests go through the leader.
-    if client.shared.handler.writes.is_of_group() {
+    if !buffers.reader.may_begin_with_get_or_set() || client.shared.handler.writes.is_of_group() {
         return false;
     }
     match buffers.reader.leading_gets().map(|gets| gets.take(2).count()) {

@@ -153,6 +153,14 @@ impl Intake {
     /// Before decoding, requests a commit if this thread's enqueued writes have waited long enough, or if the undecoded
     /// input exceeds `COMMIT_FIRST_BYTES`.
     pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
+        buffers.shrink_if_memory_is_short();
+        if write_coalescer::is_due(|| now) {
+            self.client.shared.commit();
+        }
+        if !buffers.reader.has_input() {
+            self.request_began = None;
+            return false;
+        }
         let register = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
             let addresses = addresses.map(|(peer, own)| (canonical(peer), canonical(own)));
@@ -178,10 +186,6 @@ impl Intake {
             }
             return false;
         }
-        buffers.shrink_if_memory_is_short();
-        if write_coalescer::is_due(|| now) {
-            self.client.shared.commit();
-        }
         if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
             self.request_began = None;
         }
@@ -196,14 +200,14 @@ impl Intake {
     }
 
     fn decode(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
-        if buffers.reader.has_input() {
-            buffers.reader.set_disk_full(self.client.shared.handler.is_disk_full());
-        }
+        buffers.reader.set_disk_full(self.client.shared.handler.is_disk_full());
         // Requests that have already arrived still run after the client closes its side, and during a shutdown.
-        while matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain)) {
+        while buffers.reader.has_input()
+            && matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain))
+        {
             if !buffers.may_accept_request() {
                 self.request_began = None;
-                return buffers.reader.has_input();
+                return true;
             }
             if buffers.reader.pending_bytes() > COMMIT_FIRST_BYTES {
                 self.client.shared.handler.writes.commit();

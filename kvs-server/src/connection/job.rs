@@ -52,8 +52,7 @@ impl Job {
                 if let Some(read) = self.next_disk_read() {
                     return self.end_after(read);
                 }
-                self.handler
-                    .prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).filter_map(|(_, work)| work.request()));
+                self.handler.prefetch(&self.waiting);
             }
             let admission = self.handler.admission(&self.responses);
             let (request, work) = match self

@@ -135,6 +135,11 @@ impl RequestReader {
         self.resp.iter_mut().for_each(|resp| resp.1.set_disk_full(is_disk_full));
     }
 
+    /// Whether the input may begin with GET, SET or SETEX. Other commands are not worth parsing twice.
+    pub(super) fn may_begin_with_get_or_set(&self) -> bool {
+        matches!(self.frames.pending(), [b'*', _, _, _, b'$', b'3' | b'5', _, _, _, _, b't' | b'T', ..])
+    }
+
     /// See [`Session::leading_gets`]; `None` unless the connection uses RESP.
     pub(super) fn leading_gets(&self) -> Option<impl Iterator<Item = (&[u8], usize)>> {
         self.resp.as_deref().map(|(_, session)| session.leading_gets(self.frames.pending()))

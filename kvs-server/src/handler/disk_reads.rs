@@ -54,8 +54,8 @@ impl DiskReads {
             pending.page_waits_left = waits_left;
             Some(read)
         };
-        let reads: Vec<_> = requests.filter_map(read_for).collect();
-        (!reads.is_empty()).then(|| Box::new(reads) as _)
+        let mut reads = requests.filter_map(read_for);
+        Some(Box::new(Vec::from_iter([reads.next()?].into_iter().chain(reads))))
     }
 
     /// Drops `held` when a read has ended, which runs on another thread.
