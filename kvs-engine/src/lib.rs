@@ -119,6 +119,6 @@ pub use scheduling::make_thread_patient;
 pub use sled::SledEngine;
 pub use stats::{NoObserver, Observer, Stats};
 #[doc(hidden)]
-pub use step::Step;
+pub use step::{Step, Steps};
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

@@ -1,7 +1,8 @@
 //! Defines `Step`, one part of an entry of a replicated log.
 
-use crate::draft::{Draft, Held};
+use crate::draft::{Draft, Effects, Held};
 use crate::error::Result;
+use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 
 /// What a member of a group applies to its store.
@@ -12,6 +13,13 @@ pub enum Step {
     /// Stores a value of any type under a key. Its result is [`Outcome::Done`].
     Put(Vec<u8>, Held),
 }
+
+/// The steps of one entry, with the time and the limits of its leader.
+#[derive(Debug)]
+pub struct Steps(pub Vec<Step>, pub u64, pub Limits);
+
+/// The result of each step of an entry, and what the entry has changed.
+pub(crate) type Applied = (Vec<Result<Outcome>>, Effects);
 
 impl Step {
     /// The keys that the step reads or changes.

@@ -34,7 +34,7 @@ use crate::program::Program;
 use crate::round::Work;
 use crate::scan::{Page, Scan, TypedPage};
 use crate::stats::Stats;
-use crate::step::Step;
+use crate::step::{Applied, Step, Steps};
 use crate::storage::{Overlay, Storage};
 use crate::sync::{Arc, StdArc};
 use crate::threads::{Handle, Job};
@@ -218,14 +218,24 @@ impl KvStore {
     /// As [`apply`](Self::apply).
     #[doc(hidden)]
     pub fn apply_steps(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
+        Ok(self.apply_entries(vec![Steps(steps, now, limits)])?.remove(0))
+    }
+
+    /// Like [`apply_steps`](Self::apply_steps) for each entry, but stores only the last change of each key, in one
+    /// atomic step.
+    ///
+    /// # Errors
+    /// As [`apply`](Self::apply).
+    #[doc(hidden)]
+    pub fn apply_entries(&self, entries: Vec<Steps>) -> Result<Vec<Applied>> {
         self.core().check_writable()?;
-        let keys: Vec<&[u8]> = steps.iter().flat_map(Step::keys).collect();
+        let keys: Vec<&[u8]> = entries.iter().flat_map(|Steps(steps, ..)| steps).flat_map(Step::keys).collect();
         if let Some(read) = self.disk_read_for(&mut keys.iter().copied().map(Into::into)) {
             read.run();
         }
         self.prefetch(&keys);
         drop(keys);
-        self.core().updater.apply(steps, now, limits)
+        self.core().updater.apply(entries)
     }
 
     /// Like [`show_values`](KvsEngine::show_values), and also shows what was [applied](Self::apply) and is not written yet.

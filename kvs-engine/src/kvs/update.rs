@@ -5,6 +5,7 @@
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
 
+use std::borrow::Borrow;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
 use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Change, Draft, Effects, KnownSource, Listed, Paged, Writing};
+use crate::draft::{Change, Draft, KnownSource, Listed, Paged, Writing};
 use crate::error::{Error, Result};
 use crate::feed::Event;
 use crate::limits::Limits;
@@ -28,7 +29,7 @@ use crate::node_cache::NodeCache;
 use crate::operation::Outcome;
 use crate::round::{Admission, Ran, Round, Work};
 use crate::stats::{Observer, observe};
-use crate::step::Step;
+use crate::step::{Applied, Step, Steps};
 use crate::sync::{Arc, StdArc};
 
 /// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
@@ -66,18 +67,33 @@ impl Updater {
         self.run_and_append(waiting, count.min(max_requests), false);
     }
 
-    /// See [`KvStore::apply_steps`](crate::KvStore::apply_steps).
-    pub(super) fn apply(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
-        let _locks = self.lock(steps.iter().flat_map(Step::keys));
-        let mut lookups = Lookups::new(&self.writer.reader);
-        let (results, effects) = self.with_draft(&mut lookups, limits, now, |mut draft| {
+    /// See [`KvStore::apply_entries`](crate::KvStore::apply_entries).
+    pub(super) fn apply(&self, entries: Vec<Steps>) -> Result<Vec<Applied>> {
+        let _locks = self.lock(entries.iter().flat_map(|Steps(steps, ..)| steps).flat_map(Step::keys));
+        let (mut lookups, mut applied) = (Lookups::new(&self.writer.reader), Vec::<Applied>::new());
+        // Each entry has its own draft, so that its results don't depend on which entries a member applies together.
+        for Steps(steps, now, limits) in entries {
+            let mut read = |key: &[u8], wants_value| {
+                let mut earlier = applied.iter().rev().map(|(_, effects)| &effects.changes);
+                match earlier.find_map(|changes| changes.get(changes.binary_search_by(|it| it.0[..].cmp(key)).ok()?)) {
+                    Some((_, held)) => Ok(held.as_ref().map(|held| held.copy(wants_value))),
+                    None => lookups.read(key, wants_value),
+                }
+            };
+            let mut draft = Draft::new(&mut read, limits, now);
             draft.repeat_effects();
             let results = steps.into_iter().map(|step| step.apply(&mut draft)).collect();
-            draft.finish().map(|effects| (results, effects))
-        })?;
+            let effects = draft.finish()?;
+            applied.push((results, effects));
+        }
+        let effects = || applied.iter().map(|(_, effects)| effects);
+        let mut changes: Vec<&Change> = effects().rev().flat_map(|it| &it.changes).collect();
+        changes.sort_by_key(|(key, _)| key);
+        changes.dedup_by(|older, newer| older.0 == newer.0);
+        let (is_changed, expired) = (effects().any(|it| it.is_changed), effects().flat_map(|it| &it.expired).count());
         let response = || PendingResponse::new(Completion::call(drop), Ok(Outcome::Done));
-        self.write(&effects.changes, effects.is_changed, true, effects.expired.len() as u64, &mut lookups, response)?;
-        Ok((results, effects))
+        self.write(&changes, is_changed, true, expired as u64, &mut lookups, response)?;
+        Ok(applied)
     }
 
     /// See [`KvStore::share_cache`](crate::KvStore::share_cache).
@@ -193,7 +209,7 @@ impl Updater {
     /// `response`. Unless `is_changed` is set, the changes only remove expired keys.
     fn write(
         &self,
-        changes: &[Change],
+        changes: &[impl Borrow<Change>],
         is_changed: bool,
         uses_ballast: bool,
         expired_keys: u64,
@@ -216,21 +232,22 @@ impl Updater {
 
     fn append(
         &self,
-        changes: &[Change],
+        changes: &[impl Borrow<Change>],
         uses_ballast: bool,
         lookups: &mut Lookups<'_>,
         response: impl FnOnce() -> PendingResponse,
     ) -> Result<()> {
         let reader = &self.writer.reader;
-        changes.iter().try_for_each(|change| self.writer.raise_version_for(change.into()))?;
-        let purpose = purpose_of(changes.iter().map(Write::from), uses_ballast);
+        let writes = || changes.iter().map(|change| Write::from(change.borrow()));
+        writes().try_for_each(|write| self.writer.raise_version_for(write))?;
+        let purpose = purpose_of(writes(), uses_ballast);
         // Most requests change one key, and need none of the lists of a batch.
         if let [change] = changes {
-            let (write, payload) = (Write::from(change), record::encode(change));
+            let (write, payload) = (Write::from(change.borrow()), record::encode(change.borrow()));
             let locked = self.writer.find_and_lock(reader.index.hash(write.key), write.key, lookups.take(write.key))?;
             return self.writer.write_one(locked, write, &payload, purpose, response);
         }
-        let writes: Vec<Write<'_>> = changes.iter().map(Write::from).collect();
+        let writes: Vec<Write<'_>> = writes().collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
         let batch = EncodedBatch::of(&writes, &hashes, purpose);

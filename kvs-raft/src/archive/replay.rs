@@ -75,7 +75,7 @@ impl Replay {
         if position.at > until {
             return Ok(false);
         }
-        write.apply(&self.store)?;
+        self.store.apply_entries(vec![write.steps])?;
         self.clock.advance_to(position.at);
         (self.position, self.queued_bytes) = (position, self.queued_bytes + line.len());
         if self.queued_bytes >= MAX_QUEUED_BYTES {

@@ -111,7 +111,7 @@ async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));
     let mut entries = pin!(log.entries_stream((start, Bound::Unbounded)).await);
     while let Some(entry) = entries.next().await {
-        state.apply_one(&entry?).await?;
+        state.apply_first(&[entry?]).await?;
     }
     Ok(())
 }

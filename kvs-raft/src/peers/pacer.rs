@@ -4,7 +4,7 @@
 //! | follower | entries | notices |
 //! |---|---|---|
 //! | it has listeners, or lacks the commit of an urgent entry | at once | at once; in a burst after [`HEAD_START`] |
-//! | commits need it | at once | with the next entries |
+//! | commits need it | at once | with entries, each [`INTERVAL`], so that it applies them together |
 //! | it is *spare*: others have been faster | each [`INTERVAL`], or if a commit is [`HEAD_START`] late | with the next entries |
 //!
 //! Invariants:
@@ -49,19 +49,18 @@ pub(super) fn pace(
             let has_listeners = reports_from.is_none() || reports_from.max(follower.hurries_until) > Some(now);
             let delay = pacer.due(has_listeners, follower.is_spare).map(|due| due.max(now) - now);
             if delay == Some(Duration::ZERO) {
-                break;
+                return Some((pacer.take(!has_listeners)?, (requests, pacer)));
             }
             tokio::select! {
                 biased;
                 request = requests.next() => match request {
                     Some(request) => pacer.add(request),
-                    None => break,
+                    None => return Some((pacer.take(false)?, (requests, pacer))),
                 },
                 () = followers.hurried.notified(), if delay.is_some() => {}
                 () = sleep(delay.unwrap_or_default()), if delay.is_some() => {}
             }
         }
-        Some((pacer.take()?, (requests, pacer)))
     }))
 }
 
@@ -75,7 +74,9 @@ struct Pacer {
     commit_time: Duration,
     /// The last urgent entry, until its commit is sent.
     urgent: Option<LogId>,
-    sent_at: Option<Instant>,
+    /// The commit that the follower has received, and when the follower has its next turn.
+    announced: Option<LogId>,
+    turn_at: Option<Instant>,
     /// When the last notice arrived, unless entries have followed it.
     last_notice: Option<Instant>,
     /// Whether entries have followed a notice closely, as they probably will again.
@@ -114,7 +115,7 @@ impl Pacer {
         }
         let is_full =
             entries.len() as u64 >= MAX_ENTRIES || entries.iter().map(proposed_bytes).sum::<usize>() >= MAX_BYTES;
-        let has_turn = self.uncommitted.back().map(|(_, arrived)| *arrived) >= self.sent_at.map(|at| at + INTERVAL);
+        let has_turn = self.uncommitted.back().map(|(_, arrived)| *arrived) >= self.turn_at;
         if !entries.is_empty() && (!is_spare || is_full || has_turn) {
             return Some(*since);
         }
@@ -123,10 +124,16 @@ impl Pacer {
         late_at.into_iter().chain([*since + MAX_DELAY]).min()
     }
 
-    fn take(&mut self) -> Option<Append> {
-        let (request, _) = self.held.take()?;
-        self.urgent.take_if(|urgent| Some(*urgent) <= request.leader_commit);
-        self.sent_at = Some(Instant::now());
+    /// Takes the held appends. If `may_keep_notice` is set, their commit waits for the follower's next turn.
+    fn take(&mut self, may_keep_notice: bool) -> Option<Append> {
+        let (mut request, since) = self.held.take()?;
+        if !may_keep_notice || self.urgent.is_some() || self.turn_at <= Some(Instant::now()) {
+            self.urgent.take_if(|urgent| Some(*urgent) <= request.leader_commit);
+            (self.announced, self.turn_at) = (request.leader_commit, Some(Instant::now() + INTERVAL));
+        } else if request.leader_commit > self.announced {
+            self.held = Some((Append { prev_log_id: request.last_log_id(), entries: Vec::new(), ..request }, since));
+            request.leader_commit = self.announced;
+        }
         Some(request)
     }
 }
@@ -189,18 +196,25 @@ mod tests {
 
     #[test]
     fn a_follower_without_listeners_gets_only_the_last_notice() {
-        assert_eq!(paced(NEEDED, "En...En......................."), "1....1....................n");
+        assert_eq!(paced(NEEDED, "En...En......................."), "1....1...............n");
+    }
+
+    #[test]
+    fn a_commit_that_was_kept_back_follows_for_a_listener_and_at_the_end_of_the_stream() {
+        assert_eq!(paced(NEEDED, "EnE.L.."), "1.1.n");
+        assert_eq!(paced(NEEDED, "EnE.."), "1.1..n");
+        assert_eq!(paced(NEEDED, "EnE.......E.."), "1.1.......1", "the last entry has carried it");
     }
 
     #[test]
     fn a_spare_follower_gets_its_entries_together() {
         assert_eq!(paced(SPARE, "EnEnEnEnEnEnEn......................"), "1.........5....................1");
-        assert_eq!(paced(SPARE, "EnM.."), "1.M");
+        assert_eq!(paced(SPARE, "EnM.."), "1.M..n");
     }
 
     #[test]
     fn a_spare_follower_gets_an_entry_that_is_not_committed_in_time() {
-        assert_eq!(paced(SPARE, "EnEnE....."), "1......2");
+        assert_eq!(paced(SPARE, "EnEnE....."), "1......2..n");
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //! Installing a snapshot replaces the store and deletes the old one.
 //!
 //! Invariants:
-//! * the changes of an entry and the new `Position` are written to the store atomically, so no entry is applied twice
-//!   or skipped;
+//! * the changes of some entries and the new `Position` are written to the store atomically, so no entry is applied
+//!   twice or skipped;
 //! * the effect of an entry depends only on the earlier entries, so all members have the same data;
 //! * a full disk delays an entry, but never fails it.
 
@@ -11,9 +11,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{FutureExt as _, Stream, StreamExt as _};
+use futures::{FutureExt as _, Stream, TryStreamExt as _};
 use kvs_engine::feed::Event;
-use kvs_engine::{Effects, Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step};
+use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps};
 use kvs_protocol::channels::{NOTES, RECEIPTS};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -36,6 +36,9 @@ use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership,
 
 /// A larger entry is applied on another thread, so that it does not delay heartbeats.
 const MAX_QUICK_BYTES: usize = 512 * 1024;
+/// The store takes entries together up to this size and number, and writes each of their keys once.
+const BATCH_BYTES: usize = 128 * 1024;
+const BATCH_ENTRIES: usize = 64;
 /// How long applied entries stay in the store's buffer, unless they fill it. The log has them, and reads find them there.
 const WRITE_DELAY: Duration = Duration::from_millis(20);
 
@@ -110,8 +113,8 @@ pub(crate) fn count_members(store: &KvStore) -> kvs_engine::Result<usize> {
 pub(crate) struct Write {
     /// The position after the entry.
     pub(crate) position: Position,
-    steps: Vec<Step>,
-    limits: Limits,
+    /// The changes, together with the new position.
+    pub(crate) steps: Steps,
     is_raw: bool,
 }
 
@@ -138,31 +141,42 @@ impl Write {
             EntryPayload::Blank => Vec::new(),
         };
         steps.push(set(POSITION_KEY, &position));
-        Ok(Self { position, steps, limits, is_raw })
-    }
-
-    /// Writes the changes together with the new position.
-    pub(crate) fn apply(self, store: &KvStore) -> kvs_engine::Result<(Vec<kvs_engine::Result<Outcome>>, Effects)> {
-        store.apply_steps(self.steps, if self.is_raw { 0 } else { self.position.at }, self.limits)
+        Ok(Self { position, steps: Steps(steps, if is_raw { 0 } else { position.at }, limits), is_raw })
     }
 }
 
-/// Applies the entry that follows `before`. The inner error is a refusal that passes, such as a full disk.
-fn write(store: &CurrentStore, entry: &Entry, before: Position) -> io::Result<Result<Written, Error>> {
-    let mut announced = Announced::default();
-    let write = Write::of(entry, before, |batch, now| {
-        batch.messages.retain(|message| !take_hidden(store, message));
-        announced = Announced::of(batch, now);
-    })?;
-    let (position, is_raw) = (write.position, write.is_raw);
-    let (results, effects) = match write.apply(&store.get()) {
+/// Applies the first of the entries that follow `before`, at least one. The inner error is a refusal that passes, such as
+/// a full disk.
+fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::Result<Result<Vec<Written>, Error>> {
+    let (mut all_steps, mut decoded, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for entry in entries.iter().take(BATCH_ENTRIES) {
+        bytes += proposed_bytes(entry);
+        if bytes > BATCH_BYTES && !decoded.is_empty() {
+            break;
+        }
+        let mut announced = Announced::default();
+        let Write { position, steps, is_raw } = Write::of(entry, before, |batch, now| {
+            batch.messages.retain(|message| !take_hidden(store, message));
+            announced = Announced::of(batch, now);
+        })?;
+        before = position;
+        all_steps.push(steps);
+        decoded.push((position, announced, is_raw));
+        // The record of the shard is read from the store, which must not have later changes by then.
+        if is_raw {
+            break;
+        }
+    }
+    let applied = match store.get().apply_entries(all_steps) {
         Err(refusal @ (Error::NoSpace | Error::TooManyFiles)) => return Ok(Err(refusal)),
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
-    store.ownership.track(&effects.changes);
     store.ownership.count_keys(|| store.has_keys());
-    let events = announced.into_events(&store.feed, &results, effects);
-    Ok(Ok(Written { position, results, events, is_raw }))
+    let written = decoded.into_iter().zip(applied).map(|((position, announced, is_raw), (results, effects))| {
+        store.ownership.track(&effects.changes);
+        Written { position, events: announced.into_events(&store.feed, &results, effects), results, is_raw }
+    });
+    Ok(Ok(written.collect()))
 }
 
 /// Records a message that is for the member itself. Returns `false` for a message that is for the feed.
@@ -225,34 +239,44 @@ impl State {
         self.meta.last_membership.membership()
     }
 
-    /// Applies one entry, unless the store already contains it. Retries while the disk is full.
-    pub(crate) async fn apply_one(&mut self, entry: &Entry) -> io::Result<Results> {
-        let (term, index) = (**entry.log_id.committed_leader_id(), entry.log_id.index());
+    /// Applies the first of some entries, at least one, and returns their results. Retries while the disk is full.
+    pub(crate) async fn apply_first(&mut self, entries: &[Entry]) -> io::Result<Vec<Results>> {
+        let (term, index) = entry_id(entries[0].log_id);
+        if self.position.is_some_and(|position| index <= position.index) {
+            // The store already contains this entry. The store came from a snapshot whose data was newer than its
+            // metadata.
+            self.pass(&entries[0]);
+            self.leadership.record_applied(term, index);
+            return Ok(vec![Results::default()]);
+        }
+        let (position, mut attempts) = (self.position.unwrap_or_default(), Attempts::default());
+        loop {
+            let written = if proposed_bytes(&entries[0]) > MAX_QUICK_BYTES {
+                let (store, entry) = (Arc::clone(&self.store), entries[0].clone());
+                platform::blocking(move || write(&store, &[entry], position)).await?
+            } else {
+                write(&self.store, entries, position)?
+            };
+            match written {
+                Ok(written) => return entries.iter().zip(written).map(|(entry, it)| self.report(entry, it)).collect(),
+                Err(refusal) => self.store.local.stalls.wait(&mut attempts, refusal).await,
+            }
+        }
+    }
+
+    /// Moves the metadata past an entry.
+    fn pass(&mut self, entry: &Entry) {
         self.meta.last_log_id = Some(entry.log_id);
         if let EntryPayload::Membership(members) = &entry.payload {
             self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
             self.group = None;
         }
-        if self.position.is_some_and(|position| index <= position.index) {
-            // The store already contains this entry. The store came from a snapshot whose data was newer than its
-            // metadata.
-            self.leadership.record_applied(term, index);
-            return Ok(Results::default());
-        }
-        let position = self.position.unwrap_or_default();
-        let mut attempts = Attempts::default();
-        let Written { position, mut results, events, is_raw } = loop {
-            let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
-                let (store, entry) = (Arc::clone(&self.store), entry.clone());
-                platform::blocking(move || write(&store, &entry, position)).await?
-            } else {
-                write(&self.store, entry, position)?
-            };
-            match written {
-                Ok(written) => break written,
-                Err(refusal) => self.store.local.stalls.wait(&mut attempts, refusal).await,
-            }
-        };
+    }
+
+    /// Publishes the events and the position of an entry that the store contains.
+    fn report(&mut self, entry: &Entry, written: Written) -> io::Result<Results> {
+        let Written { position: position @ Position { term, index, .. }, mut results, events, is_raw } = written;
+        self.pass(entry);
         self.position = Some(position);
         self.group = self.group.take().or_else(|| self.store.group());
         if !is_raw && self.leadership.leader_term() == Some(term) {
@@ -278,15 +302,17 @@ impl RaftStateMachine<Types> for State {
         Ok((self.meta.last_log_id, self.meta.last_membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        while let Some(entry) = entries.next().await {
-            let (entry, responder) = entry?;
-            let results = self.apply_one(&entry).await?;
-            if let Some(responder) = responder {
-                responder.send(results);
+        let (entries, responders): (Vec<_>, Vec<_>) = entries.try_collect().await?;
+        let mut responders = responders.into_iter();
+        while let rest @ [_, ..] = &entries[entries.len() - responders.len()..] {
+            for (results, responder) in self.apply_first(rest).await?.into_iter().zip(&mut responders) {
+                if let Some(responder) = responder {
+                    responder.send(results);
+                }
             }
         }
         if self.write_at.is_none_or(|at| at <= Instant::now()) {
@@ -321,17 +347,18 @@ impl RaftStateMachine<Types> for State {
 
 #[cfg(test)]
 mod tests {
-    use kvs_engine::Options;
+    use kvs_engine::{Action, Expected, Expiry, Options};
 
     use super::*;
     use crate::storage::local_state::LocalState;
+    use crate::storage::proposal::Proposal;
 
     fn id(index: u64) -> LogId {
         LogId::new_term_index(1, index)
     }
 
     async fn apply(state: &mut State, index: u64) {
-        state.apply_one(&Entry { log_id: id(index), payload: EntryPayload::Blank }).await.unwrap();
+        state.apply_first(&[Entry { log_id: id(index), payload: EntryPayload::Blank }]).await.unwrap();
     }
 
     fn open(directory: &std::path::Path) -> State {
@@ -353,6 +380,37 @@ mod tests {
             store.backup(copy.path(), &[]).unwrap();
             assert_eq!(Position::of(&KvStore::open(copy.path()).unwrap()).unwrap().unwrap().index, 7);
         });
+    }
+
+    #[test]
+    fn entries_that_are_applied_together_keep_their_results_and_events_and_write_less() {
+        let (far, remove) = (u64::MAX / 2, || Operation::Remove { key: b"k".into() });
+        let update = |action| Operation::Update { key: b"k".into(), condition: Expected::Anything, action };
+        // Only an older leader logs the additions. The key expires between two entries.
+        let add = || update(Action::Add { by: 1 });
+        let expiring = update(Action::Set { value: b"7".into(), expiry: Expiry::At(far + 7) });
+        let position = Operation::Get { key: POSITION_KEY.into() };
+        let operations = [add(), add(), remove(), remove(), expiring, add(), remove(), position, add(), add(), add()];
+        let entries = Vec::from_iter((1..).zip(operations).map(|(index, operation)| {
+            let operations = vec![Element::Operation(operation)];
+            let batch = Batch { at: far + index, operations, raw: index == 10, ..Batch::raw([]) };
+            Entry { log_id: id(index), payload: EntryPayload::Normal(Proposal::new(batch)) }
+        }));
+        let [alone, together] = [1, entries.len()].map(|count| {
+            let (directory, mut position) = (tempfile::tempdir().unwrap(), Position::default());
+            let (store, mut seen, mut batches) = (open(directory.path()).store, Vec::new(), Vec::new());
+            while let Some(next) = entries[seen.len()..].chunks(count).next() {
+                let written = write(&store, next, position).unwrap().unwrap();
+                position = written.last().unwrap().position;
+                batches.push(written.len());
+                seen.extend(written.into_iter().map(|it| (it.position.index, it.results, it.events)));
+            }
+            assert_eq!(store.get().get("k"), Ok(Some(b"3".into())));
+            assert_eq!(Position::of(&store.get()).unwrap().unwrap().index, 11);
+            (seen, batches, store.get().stats().appended_bytes)
+        });
+        assert_eq!((together.0, together.1), (alone.0, vec![10, 1]));
+        assert!(together.2 < alone.2 / 4);
     }
 
     /// openraft stops if a snapshot names an entry that it has not applied.
