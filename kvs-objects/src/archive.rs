@@ -16,6 +16,8 @@
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
 mod catalogue;
+#[doc(hidden)]
+pub mod changes;
 mod history;
 mod layout;
 mod log;
@@ -26,6 +28,8 @@ mod spans;
 mod tests;
 pub mod time;
 mod timeline;
+#[doc(hidden)]
+pub mod walk;
 mod write;
 
 pub use catalogue::Catalogue;

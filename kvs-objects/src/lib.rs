@@ -18,6 +18,8 @@ mod cloud;
 mod error;
 mod location;
 pub mod origin;
+#[doc(hidden)]
+pub mod selection;
 pub mod shards;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};

@@ -1,8 +1,10 @@
 //! Supports the archive of the Raft log, from which a store is restored to any time. `page` reads applied entries for
-//! the archiver, `stopped` reads them without a server, and `replay` applies them to a backup.
+//! the archiver, `stopped` reads them without a server, `replay` applies them to a backup, and `key` finds the changes
+//! of one key in them.
 //!
 //! Invariant: entries leave the log unchanged, and are applied by the same code as on a member.
 
+pub(crate) mod key;
 pub(crate) mod page;
 pub(crate) mod replay;
 pub(crate) mod stopped;

@@ -97,6 +97,8 @@ mod simulation;
 mod storage;
 
 #[doc(hidden)]
+pub use archive::key::{KeyChange, KeyFilter};
+#[doc(hidden)]
 pub use archive::replay::{Replay, Replayed};
 #[doc(hidden)]
 pub use archive::stopped::StoppedLog;

@@ -13,6 +13,8 @@ use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser
 use kvs_protocol::version::long_version;
 
 use crate::commands;
+#[cfg(feature = "replication")]
+use crate::commands::history::History;
 use crate::settings::arguments::Arguments;
 
 /// The server of Aryavarth KVS, a persistent key-value store
@@ -49,8 +51,19 @@ impl CommandLine {
         manual::run(Self::with_manual(), &Self::matches().ok()?, &mut io::stdout())
     }
 
+    /// Runs `history`, or returns `None` if the arguments of this process ask for something else.
+    #[cfg(feature = "replication")]
+    #[doc(hidden)]
+    pub fn print_history() -> Option<Result<commands::Verdict, crate::error::ServerError>> {
+        let history = History::from_arg_matches(Self::matches().ok()?.subcommand_matches("history")?).ok()?;
+        Some(history.run(&mut io::BufWriter::new(io::stdout().lock())))
+    }
+
     fn with_manual() -> Command {
-        Self::command().subcommands(manual::commands())
+        let command = Self::command();
+        #[cfg(feature = "replication")]
+        let command = command.subcommand(History::command());
+        command.subcommands(manual::commands())
     }
 
     fn matches() -> Result<ArgMatches, clap::Error> {

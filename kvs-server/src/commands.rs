@@ -1,5 +1,5 @@
 //! Defines and runs the commands of `kvs-server`, such as `verify` and `backup`, which work on a store that no server
-//! has open. The exceptions are `config` and `recover`, which open no store. If `repair` or `restore` fails, this
+//! has open. The exceptions are `config`, `history` and `recover`, which open no store. If `repair` or `restore` fails, this
 //! module writes the cause to the file that `--termination-log` names.
 //!
 //! Invariants:
@@ -11,7 +11,10 @@ mod backup;
 mod batch;
 mod config;
 mod data_dir;
+#[cfg(feature = "replication")]
+pub(crate) mod history;
 mod inspect;
+mod own_key;
 #[cfg(feature = "replication")]
 mod recover;
 mod repair;

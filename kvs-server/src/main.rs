@@ -11,8 +11,9 @@ use std::process::ExitCode;
 
 use kvs_protocol::version::set_commit;
 use kvs_server::{
-    Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verdict, WrittenLog, exit_on_signals,
-    keep_secrets_out_of_core_dumps, last_word, memory_limit, one_line, raise_limit, run, start_logging, verb_logging,
+    Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, ServerError, Source, Stop, Verdict, WrittenLog,
+    exit_on_signals, keep_secrets_out_of_core_dumps, last_word, memory_limit, one_line, raise_limit, run,
+    start_logging, verb_logging,
 };
 
 /// Up to this memory limit, freed buffers are worth less than the memory that they hold.
@@ -33,6 +34,10 @@ fn main() -> ExitCode {
         }
         Some(_) => return ExitCode::SUCCESS,
         None => {}
+    }
+    #[cfg(feature = "replication")]
+    if let Some(result) = CommandLine::print_history() {
+        return exit_code(result);
     }
     match CommandLine::read() {
         Ok(CommandLine { verb: Some(command), .. }) => run_command(command),
@@ -74,7 +79,12 @@ fn run_command(command: Command) -> ExitCode {
         let _ = make_output_private();
     }
     let mut out = io::BufWriter::new(io::stdout().lock());
-    match start_logging(&verb_logging()).and_then(|()| command.run(&mut out)) {
+    exit_code(start_logging(&verb_logging()).and_then(|()| command.run(&mut out)))
+}
+
+/// Prints the error of a command, if it has failed.
+fn exit_code(result: Result<Verdict, ServerError>) -> ExitCode {
+    match result {
         Ok(Verdict::Sound) => ExitCode::SUCCESS,
         Ok(Verdict::Damaged) => ExitCode::from(EXIT_DAMAGED),
         Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,

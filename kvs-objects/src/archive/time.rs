@@ -1,6 +1,7 @@
 //! Reads times as people type them, and prints them with their zone. Times are milliseconds since 1970.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use jiff::civil::{Date, Time};
@@ -8,6 +9,8 @@ use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+/// How far a history reaches back by default, in milliseconds.
+const DEFAULT_RANGE_MS: u64 = 3_600_000;
 const BEFORE_FLUSH: &str = "before-flush";
 const LATEST: &str = "latest";
 const EXAMPLES: &str = "expected a time such as 14:02, '2026-03-01 14:02:30 UTC', 2026-03-01T14:02:30+05:30, \
@@ -76,6 +79,12 @@ impl Zone {
         time.strftime(if time.offset().is_zero() { "%FT%T%.fZ" } else { "%FT%T%.f%:z" }).to_string()
     }
 
+    /// Like [`exact`](Self::exact), always with three digits of milliseconds.
+    pub(super) fn aligned(&self, at: u64) -> String {
+        let time = timestamp(at).to_zoned(self.0.clone());
+        time.strftime(if time.offset().is_zero() { "%FT%T%.3fZ" } else { "%FT%T%.3f%:z" }).to_string()
+    }
+
     /// The offset at a time, as [`named`](Self::named) takes it.
     #[must_use]
     pub fn offset(&self, at: u64) -> String {
@@ -120,6 +129,30 @@ impl fmt::Display for Until {
             Self::BeforeFlush(Some(by)) => write!(formatter, "{BEFORE_FLUSH}@{}", timestamp(by)),
         }
     }
+}
+
+/// Reads a time as [`Until`] does, but no point that only an archive can resolve.
+#[doc(hidden)]
+pub fn parse(text: &str) -> Result<u64, String> {
+    match text.parse() {
+        Ok(Until::Time(at)) => Ok(at),
+        Ok(Until::Latest) => Ok(now()),
+        Err(cause) if cause != EXAMPLES => Err(cause),
+        _ => Err("expected a time such as 14:02, '2026-03-01 14:02:30 UTC' or '10m ago'".to_owned()),
+    }
+}
+
+/// The times from `--since` to `--until`.
+#[doc(hidden)]
+pub fn range(since: Option<u64>, until: Option<u64>) -> Result<RangeInclusive<u64>, String> {
+    let last = until.unwrap_or_else(now);
+    let first = since.unwrap_or(last.saturating_sub(DEFAULT_RANGE_MS));
+    if first > last {
+        let [first, last] = [first, last].map(|at| Zone::local().exact(at));
+        return Err(format!("--since is {first}, which is after the end of the range, {last}"));
+    }
+    // The clock of the store may be ahead of this one.
+    Ok(first..=until.unwrap_or(u64::MAX))
 }
 
 /// The time of this machine.

@@ -33,9 +33,9 @@ pub(super) type Sink<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
 
 /// An entry whose operations are not decoded.
 #[derive(Deserialize)]
-struct Line<'a> {
+pub(super) struct Line<'a> {
     #[serde(borrow)]
-    write: Option<Batch<&'a RawValue>>,
+    pub(super) write: Option<Batch<&'a RawValue>>,
 }
 
 /// The Raft log of a member.

@@ -1,14 +1,21 @@
 //! Implements `kvs-server dump`, `scan` and `stats`, which print the entries or statistics of a store. Also implements
 //! `flush`, which opens the store for writing, discards an incomplete last write, and fsyncs the data.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 
 use clap::Args;
 use kvs_engine::backup::{GROUP_KEYS, is_of_group};
-use kvs_engine::database::split;
+use kvs_engine::database::{OWN, split};
+use kvs_engine::dynamic::Store;
 use kvs_engine::moving::SHARD_KEY;
+use kvs_objects::selection::Selection;
+use kvs_protocol::shards::{Slots, slot_of};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
+use super::own_key::read_json;
 use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
 
@@ -25,6 +32,17 @@ pub struct Dump {
     /// Print the entries of a damaged store that `repair` would save. Exit code 65 if data is lost
     #[arg(long, conflicts_with = "prefix")]
     salvage: bool,
+
+    /// Print only these keys, without the copies of a move between shards. `kvs-client restore` sets it
+    #[arg(long, hide = true, conflicts_with_all = ["prefix", "salvage"])]
+    #[arg(value_parser = |text: &str| serde_json::from_str::<Selection>(text))]
+    select: Option<Selection>,
+}
+
+/// The part of a shard's record that says which keys are its own.
+#[derive(Deserialize)]
+struct Owned {
+    slots: Slots,
 }
 
 impl Dump {
@@ -36,8 +54,48 @@ impl Dump {
             })?;
             return Ok(if plan.loses_data() { Verdict::Damaged } else { Verdict::Sound });
         }
-        Scan { data_dir: self.data_dir, prefix: self.prefix, limit: None, values: true }.print("export", out)
+        let store = self.data_dir.open(Mode::Read, Some("export"))?;
+        if let Some(selection) = &self.select {
+            let slots = read_json(&*store, SHARD_KEY.to_vec())?.map_or_else(Slots::all, |Owned { slots }| slots);
+            let is_wanted = |database, key: &[u8]| selection.has(database, key) && slots.contains(slot_of(key));
+            return print(&*store, &is_wanted, true, None, out);
+        }
+        if self.prefix.is_empty() {
+            warn_of_functions(&*store)?;
+        }
+        print(&*store, &|_, key| key.starts_with(self.prefix.as_bytes()), true, None, out)
     }
+}
+
+fn warn_of_functions(store: &dyn Store) -> Result<(), ServerError> {
+    let index: BTreeMap<String, IgnoredAny> = read_json(store, [OWN, b"functions"].concat())?.unwrap_or_default();
+    if !index.is_empty() {
+        let names = Vec::from_iter(index.into_keys()).join(", ");
+        let warning = format!("the functions of these libraries are not in the dump: {names}; a backup has them");
+        // If standard error is closed, the failure can't be reported.
+        let _ = writeln!(std::io::stderr(), "kvs-server: {warning}");
+    }
+    Ok(())
+}
+
+/// Prints the keys that `is_wanted` accepts with their databases, and closes the store.
+fn print(
+    store: &dyn Store,
+    is_wanted: &dyn Fn(u8, &[u8]) -> bool,
+    values: bool,
+    limit: Option<u64>,
+    out: &mut dyn Write,
+) -> Result<Verdict, ServerError> {
+    let scan = kvs_engine::Scan { values, ..Default::default() };
+    // The backup of a replicated store has keys that belong to the replication.
+    let is_printed = |stored: &[u8]| {
+        let (database, key) = split(stored);
+        is_wanted(database, key) && !is_of_group(stored)
+    };
+    let mut write = |line: &[u8]| out.write_all(line).map_err(stdout_error);
+    kvs_engine::dump::for_each_line(store, scan, &is_printed, limit.unwrap_or(u64::MAX), &mut write)?;
+    store.close()?;
+    Ok(Verdict::Sound)
 }
 
 /// See [`Command::Scan`](super::Command::Scan).
@@ -61,20 +119,8 @@ pub struct Scan {
 
 impl Scan {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.print("scan", out)
-    }
-
-    fn print(self, client_command: &'static str, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        let store = self.data_dir.open(Mode::Read, Some(client_command))?;
-        let scan = kvs_engine::Scan { values: self.values, ..Default::default() };
-        // The prefix applies to the keys within each database.
-        let has_prefix = |key: &[u8]| split(key).1.starts_with(self.prefix.as_bytes());
-        // The backup of a replicated store has keys that belong to the replication.
-        let is_wanted = |key: &[u8]| has_prefix(key) && !is_of_group(key);
-        let mut write = |line: &[u8]| out.write_all(line).map_err(stdout_error);
-        kvs_engine::dump::for_each_line(&*store, scan, &is_wanted, self.limit.unwrap_or(u64::MAX), &mut write)?;
-        store.close()?;
-        Ok(Verdict::Sound)
+        let store = self.data_dir.open(Mode::Read, Some("scan"))?;
+        print(&*store, &|_, key| key.starts_with(self.prefix.as_bytes()), self.values, self.limit, out)
     }
 }
 

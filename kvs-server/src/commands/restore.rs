@@ -118,6 +118,16 @@ struct Report {
 
 /// The termination message of a successful restore.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Termination<'a> {
+    #[serde(flatten)]
+    choice: &'a Choice,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expired_keys: Option<u64>,
+}
+
+/// What a restore has chosen.
+#[derive(Serialize)]
 struct Choice {
     /// The name of the backup that `--newest` chose.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -196,7 +206,7 @@ impl Restore {
         let request = RestoreRequest { from: &from, newest, until, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             if let Some((until, shards)) = point_of(to) {
-                self.write_choice(&Choice { backup: None, until: Some(until), shards });
+                self.write_choice(&Choice { backup: None, until: Some(until), shards }, 0);
             }
             let text = format!(
                 "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
@@ -219,7 +229,7 @@ impl Restore {
         }
         let until = point.as_ref().map(|point| point.until.to_string());
         let choice = Choice { backup: newest.then(|| backup.name()), until, shards };
-        self.write_choice(&choice);
+        self.write_choice(&choice, replayed.map_or(0, |replayed| replayed.expired_keys));
         Ok(match (totals.clone(), point.zip(replayed)) {
             _ if self.json => to_json(&Report { empty: totals.is_none(), totals, replayed, choice }),
             (_, Some((point, replayed))) => format!("restored into {name}: {}", describe(&point, replayed)),
@@ -232,16 +242,17 @@ impl Restore {
     }
 
     /// Writes the termination message, if the restore has chosen something.
-    fn write_choice(&self, choice: &Choice) {
+    fn write_choice(&self, choice: &Choice, expired_keys: u64) {
         let has_chosen = choice.backup.is_some() || choice.until.is_some() || !choice.shards.is_empty();
         if let Some(file) = self.termination_log.as_ref().filter(|_| has_chosen) {
+            let message = Termination { choice, expired_keys: Some(expired_keys).filter(|keys| *keys > 0) };
             // The data is restored, so a failure to name the backup must not fail the pod.
-            let _ = std::fs::write(file, format!("{}\n", to_json(choice)));
+            let _ = std::fs::write(file, format!("{}\n", to_json(&message)));
         }
     }
 }
 
-fn locate(argument: &Path) -> Result<Location, ServerError> {
+pub(super) fn locate(argument: &Path) -> Result<Location, ServerError> {
     Location::parse(argument).map_err(|error| ServerError::Configuration(error.to_string()))
 }
 

@@ -21,7 +21,11 @@ use crate::error::ServerError;
 pub(super) fn restore(backup: &Location, checksums: &Checksums, scratch: &Path) -> Result<Restored, ServerError> {
     if let Location::Local(path) = backup {
         verify(backup, checksums, |name| backup.join(name))?;
-        return Ok(kvs_engine::backup::restore(path, scratch)?);
+        match kvs_engine::backup::restore(path, scratch) {
+            // Another restore reads this backup. A copy that is compared with the checksums needs no lock.
+            Err(kvs_engine::Error::Locked { .. }) if !checksums.0.is_empty() => {}
+            restored => return Ok(restored?),
+        }
     }
     // Check the file list first, because it decides which files are created. It is the only file that is not copied.
     let (mut list, mut others) = (Checksums::default(), checksums.clone());

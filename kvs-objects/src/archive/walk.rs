@@ -1,0 +1,196 @@
+//! Defines `Walk`, which reads the entries that can change one key, across timelines and shards. It needs no base, and
+//! reads a shard only for the times at which that shard owned the key's slot.
+//!
+//! Invariant: each part of the time range is either read, or reported as a gap or as lying after the end.
+
+use std::io::{self, ErrorKind};
+use std::ops::RangeInclusive;
+
+use kvs_protocol::archive::{self, Mark};
+
+use super::catalogue::Catalogue;
+use super::changes::{Digest, Event, Line};
+use super::history::History;
+use super::layout::{Directory, ObjectName};
+use super::log::read_log;
+use super::records::Start;
+use super::timeline::{Run, Timeline};
+use crate::location::Location;
+
+/// Returns the time of an entry, or 0 if it has none, and what the entry does to the key.
+pub type Decode<'a> = &'a dyn Fn(&[u8]) -> io::Result<(u64, Vec<Event>)>;
+
+/// The search for the changes of one key.
+pub struct Walk<'a> {
+    /// The directory with the archive.
+    pub target: &'a Location,
+    /// The database of the key.
+    pub database: u8,
+    /// The slot of the key.
+    pub slot: u16,
+    /// The times of the wall clock to search.
+    pub times: RangeInclusive<u64>,
+    /// Reads an entry.
+    pub decode: Decode<'a>,
+}
+
+/// Entries without a hole, during which their shard owns the slot.
+struct Stretch<'a> {
+    timeline: &'a Timeline,
+    entries: Run,
+    /// How the store came to its data, if these are the first entries after that.
+    start: Option<Start>,
+    /// Whether the slot arrives from another shard with the first entry, and whether it leaves after the last one.
+    arrives: bool,
+    leaves: bool,
+}
+
+/// How far a walk has come.
+struct Position {
+    /// The lines are complete up to this time.
+    at_ms: u64,
+    /// Whether entries may be missing before the next one.
+    follows_hole: bool,
+    /// The start that precedes the next entry.
+    start: Option<Start>,
+}
+
+impl Walk<'_> {
+    /// Adds the history of the key to `digest`.
+    pub fn run(&self, catalogue: &Catalogue, digest: &mut Digest) -> io::Result<()> {
+        let mut stretches: Vec<_> = catalogue.histories().flat_map(|history| self.stretches(&history)).collect();
+        stretches.sort_by_key(|(order, _)| *order);
+        let (mut at_ms, mut has_left) = (0, false);
+        for (_, stretch) in &stretches {
+            let mut position = Position { at_ms, follows_hole: !(has_left && stretch.arrives), start: stretch.start };
+            let end = stretch.timeline.end_of(&stretch.entries);
+            if stretch.entries.at >= *self.times.start() {
+                self.read(stretch, &mut position, digest)?;
+                self.advance(&mut position, end, digest);
+            }
+            (at_ms, has_left) = (end, stretch.leaves);
+        }
+        if at_ms <= *self.times.end() {
+            digest.add(Line { at_ms, event: Event::End });
+        }
+        Ok(())
+    }
+
+    /// The stretches of a shard, each with a time that orders it among those of the other shards.
+    fn stretches<'t>(&self, history: &History<'t>) -> Vec<(u64, Stretch<'t>)> {
+        let (mut stretches, mut order) = (Vec::new(), 0);
+        for (number, &timeline) in history.0.iter().enumerate() {
+            let mut start = (number > 0).then(|| history.start(timeline).unwrap_or(Start::Unknown));
+            for run in &timeline.runs {
+                let mut add = |entries: Run, arrives, leaves| {
+                    order = timeline.end_of(&entries).max(order);
+                    stretches.push((order, Stretch { timeline, entries, start: start.take(), arrives, leaves }));
+                };
+                let marks = || timeline.marks.iter().filter(|mark| (run.first..=run.last).contains(&mark.index));
+                let owners = || marks().filter_map(|mark| Some((mark, self.is_owner(mark)?)));
+                // Only a base tells the slots before it. Those from before a hole may be outdated.
+                let owns = match owners().next() {
+                    Some((Mark { event: archive::Event::Base(_), .. }, owns)) => owns,
+                    _ => timeline.slots_at(run.first).map_or(timeline.id.shard == 0, |slots| slots.contains(self.slot)),
+                };
+                let mut open = owns.then_some((run.first, false));
+                for (mark, owns) in owners() {
+                    if owns {
+                        open.get_or_insert((mark.index, true));
+                    } else if let Some((first, arrives)) = open.take() {
+                        add(Run { first, last: mark.index, at: mark.at }, arrives, true);
+                    }
+                }
+                open.into_iter().for_each(|(first, arrives)| add(Run { first, ..*run }, arrives, false));
+            }
+        }
+        stretches
+    }
+
+    /// Whether the shard owns the slot at a mark; `None` if the mark has no slots.
+    fn is_owner(&self, mark: &Mark) -> Option<bool> {
+        match &mark.event {
+            archive::Event::Slots(slots) => Some(slots.contains(self.slot)),
+            archive::Event::Base(base) => Some(base.slots.contains(self.slot)),
+            archive::Event::Flush(_) => None,
+        }
+    }
+
+    /// Reads a stretch, and continues after each object that is damaged or was deleted meanwhile.
+    fn read(&self, stretch: &Stretch<'_>, position: &mut Position, digest: &mut Digest) -> io::Result<()> {
+        let (Stretch { timeline, entries, .. }, since) = (stretch, *self.times.start());
+        let directory = Directory::new(self.target, timeline.id);
+        let mut next = first_object(&directory, since, |name| name.last >= entries.first)?;
+        if next.is_some_and(|name| name.first > entries.first) {
+            (position.follows_hole, position.start) = (false, None);
+        }
+        // After a step of the clock, an earlier time of the wall clock can follow a later one.
+        let end = self.times.end().saturating_add(timeline.leads.iter().map(|lead| lead.lead_ms).max().unwrap_or(0));
+        let flushes = self.flushes(timeline);
+        while let Some(name) = next.filter(|name| name.first <= entries.last) {
+            let (mut index, mut latest) = (name.first.max(entries.first).saturating_sub(1), 0);
+            let read = read_log(&directory, (index, name.at, timeline.lead_at(index)), |lines| {
+                for line in lines {
+                    let (at, events) = (self.decode)(line)?;
+                    (index, latest) = (index + 1, at.max(latest));
+                    let at_ms = timeline.wall_time(index, latest);
+                    if at > 0 && self.advance(position, at_ms, digest) {
+                        let flush = flushes.binary_search(&index).ok().map(|_| Event::Flush);
+                        events.into_iter().chain(flush).for_each(|event| digest.add(Line { at_ms, event }));
+                    }
+                    if index >= entries.last || latest > end {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            });
+            match read {
+                Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound) => {
+                    let (at_ms, event) = (position.at_ms.max(since), Event::Error { cause: error.to_string() });
+                    self.times.contains(&at_ms).then(|| digest.add(Line { at_ms, event }));
+                    position.follows_hole = true;
+                    next = first_object(&directory, name.at, |name| name.first > index + 1)?;
+                }
+                read => return read?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The entries after which the key's database is flushed, in their order.
+    fn flushes(&self, timeline: &Timeline) -> Vec<u64> {
+        let is_flush = |mark: &&Mark| match mark.event {
+            archive::Event::Flush(flush) => flush.database.is_none_or(|database| database == self.database),
+            _ => false,
+        };
+        timeline.marks.iter().filter(is_flush).map(|mark| mark.index).collect()
+    }
+
+    /// Reports the gap and the start before the time `at_ms`. Returns whether that time is searched.
+    fn advance(&self, position: &mut Position, at_ms: u64, digest: &mut Digest) -> bool {
+        let before = std::mem::replace(position, Position { at_ms, follows_hole: false, start: None });
+        let (from, is_searched) = (before.at_ms.max(*self.times.start()), self.times.contains(&at_ms));
+        if before.follows_hole && (is_searched || from < at_ms && self.times.contains(&from)) {
+            digest.add(Line { at_ms: from.min(at_ms), event: Event::Gap { until_ms: at_ms } });
+        }
+        if let Some(start) = before.start.filter(|_| is_searched) {
+            digest.add(Line { at_ms, event: Event::Start { start } });
+        }
+        is_searched
+    }
+}
+
+/// The first object that fits, among those that end at `since` or later.
+fn first_object(
+    directory: &Directory,
+    since: u64,
+    fits: impl Fn(&ObjectName) -> bool,
+) -> io::Result<Option<ObjectName>> {
+    for hour in directory.hours(since)? {
+        let mut names = Directory::objects(&hour)?.into_iter().map(|(name, _)| name);
+        if let Some(name) = names.find(|name| name.at >= since && fits(name)) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}

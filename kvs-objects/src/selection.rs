@@ -1,0 +1,46 @@
+//! Defines `Selection`, the keys that a user wants back from a backup or an archive.
+
+use serde::{Deserialize, Serialize};
+
+/// Some keys of one database.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Selection {
+    /// The number of the database.
+    pub database: u8,
+    /// A key is selected if it matches any of them.
+    pub patterns: Vec<Pattern>,
+}
+
+/// One key, or all keys with a prefix.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Pattern {
+    /// The key or the prefix.
+    pub start: Vec<u8>,
+    /// Whether longer keys match too.
+    pub is_prefix: bool,
+}
+
+impl Pattern {
+    /// Whether the pattern names a key.
+    #[must_use]
+    pub fn matches(&self, key: &[u8]) -> bool {
+        if self.is_prefix { key.starts_with(&self.start) } else { key == self.start }
+    }
+}
+
+impl Selection {
+    /// Whether a key of a database is selected.
+    #[must_use]
+    pub fn has(&self, database: u8, key: &[u8]) -> bool {
+        database == self.database && self.patterns.iter().any(|pattern| pattern.matches(key))
+    }
+
+    /// Prefixes whose scans find each selected key exactly once.
+    #[must_use]
+    pub fn prefixes(&self) -> Vec<&[u8]> {
+        let mut starts: Vec<&[u8]> = self.patterns.iter().map(|pattern| &pattern.start[..]).collect();
+        starts.sort_unstable();
+        starts.dedup_by(|later, earlier| later.starts_with(earlier));
+        starts
+    }
+}
