@@ -11,6 +11,7 @@ mod expiry;
 mod kubectl;
 mod parser;
 mod prompt_line;
+mod restore;
 mod transfer;
 
 use std::ffi::OsString;
@@ -27,10 +28,11 @@ pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
-    ChangeFlags, DrillFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags, RepairFlags,
-    ReportFlags, RestoreFlags, TargetFlags,
+    ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags,
+    RepairFlags, ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
+pub(crate) use restore::{KeyFlags, LocalRestoreFlags};
 pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, Loss};
 
 /// The command line of `kvs-client`.
@@ -55,11 +57,21 @@ impl Arguments {
     /// Parses the command line. Returns `None` after printing the help or the version.
     pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Self>, Error> {
         let arguments: Vec<OsString> = arguments.into_iter().collect();
+        let mut parsed = Self::parse_either(&arguments)?;
+        if let Some(Self { connection, .. }) = &mut parsed {
+            connection.has_db_flag =
+                arguments.iter().any(|word| word.to_string_lossy().split('=').next() == Some("--db"));
+        }
+        Ok(parsed)
+    }
+
+    /// Parses the command line of `kvs-client` or of `kubectl kvs`.
+    fn parse_either(arguments: &[OsString]) -> Result<Option<Self>, Error> {
         let program = arguments.first().and_then(|program| Path::new(program).file_stem());
         if program.is_none_or(|name| name != PLUGIN) {
-            return parser::parse(Self::command, &arguments);
+            return parser::parse(Self::command, arguments);
         }
-        let Some(CommandLine { connection, output, command }) = parser::parse(plugin_command, &arguments)? else {
+        let Some(CommandLine { connection, output, command }) = parser::parse(plugin_command, arguments)? else {
             return Ok(None);
         };
         Ok(Some(Self { connection, output, command: Command::Kubectl { command } }))

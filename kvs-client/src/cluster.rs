@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+/// The exit code if the user has not agreed to the plan.
+pub(crate) const NOT_CONFIRMED: u8 = 8;
 /// The maximum length of a namespace's name, in bytes. The name of a store has a lower limit.
 const MAX_NAME_BYTES: usize = 63;
 

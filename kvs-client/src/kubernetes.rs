@@ -12,6 +12,7 @@ mod doctor;
 mod drill;
 mod finding;
 mod group;
+mod history;
 mod in_place;
 mod job;
 mod logs;
@@ -20,14 +21,14 @@ mod recover;
 mod repair;
 mod report;
 mod restore;
+mod restore_keys;
+mod scratch;
 mod shards;
 mod source;
 mod status;
 mod target;
 
-use std::time::Duration;
-
-use crate::arguments::KubectlCommand;
+use crate::arguments::{ConnectionFlags, KubectlCommand};
 use crate::cluster::{ClusterAccess, StoreName};
 use crate::connection::api_server::Cluster;
 use crate::error::Error;
@@ -37,11 +38,11 @@ use crate::output::Output;
 pub(crate) async fn run(
     command: KubectlCommand,
     access: &ClusterAccess,
-    timeout: Duration,
+    connection: &ConnectionFlags,
     output: Output,
 ) -> Result<(), Error> {
     let (namespace, name) = command.store();
-    let cluster = &Cluster::connect(access, namespace.map(str::to_owned), timeout).await?;
+    let cluster = &Cluster::connect(access, namespace.map(str::to_owned), connection.timeout()).await?;
     let id = &StoreName { namespace: cluster.namespace.clone(), name: name.unwrap_or_default().to_owned() };
     match &command {
         KubectlCommand::Status { name: None, .. } => status::run_all(cluster, output).await,
@@ -52,6 +53,10 @@ pub(crate) async fn run(
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
         KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
         KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
+        KubectlCommand::History(flags) => history::run(cluster, id, connection.db.unwrap_or(0), flags, output).await,
+        KubectlCommand::Restore(flags) if flags.keys.is_used() || connection.has_db_flag => {
+            restore_keys::run(cluster, id, connection, flags, output).await
+        }
         KubectlCommand::Restore(flags) if flags.in_place || flags.continues => {
             in_place::run(cluster, id, flags, output).await
         }

@@ -2,7 +2,7 @@
 //!
 //! `arguments` parses the command line, and `output` prints the results. Between them runs one of three programs:
 //! * `shell`: the commands for keys, the status and the prompt.
-//! * `transfer`: import, export, backup and archive.
+//! * `transfer`: import, export, backup, archive, and the restore of some keys.
 //! * `kubernetes`: `kubectl kvs`.
 //!
 //! All reach a store through `connection`.
@@ -46,7 +46,7 @@ use error::Error;
 use input::Input;
 use output::Output;
 use shell::{bench, command, forfeit, manual, prompt};
-use transfer::{archive, backup, export, import};
+use transfer::{archive, backup, export, import, restore};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -105,13 +105,15 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
         Command::Backups(flags) => backup::list::run(&flags, output),
         Command::Archive(flags) => archive::run(&mut *session()?, &flags).await,
+        Command::Restore(restore) => {
+            let selection = restore.keys.selection(flags.database(variable)?.unwrap_or(0), flags.has_db_flag)?;
+            restore::run(session()?, &selection, &restore, output).await
+        }
         Command::Forfeit(flags) => forfeit::run(&mut *session()?, &flags, output).await,
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,
         #[cfg(feature = "kubernetes")]
-        Command::Kubectl { command } => {
-            kubernetes::run(command, &flags.cluster(variable)?, flags.timeout(), output).await
-        }
+        Command::Kubectl { command } => kubernetes::run(command, &flags.cluster(variable)?, &flags, output).await,
         #[cfg(not(feature = "kubernetes"))]
         Command::Kubectl { .. } => flags.cluster(variable).and(Err(cluster::ClusterError::NotBuilt.into())),
         Command::Completion { shell } => manual::completion(shell),

@@ -72,6 +72,19 @@ impl Output {
         if self == Self::Json { self.done(object) } else { write(&[text.as_bytes(), b"\n"]) }
     }
 
+    /// Asks the user, if there is one. Without consent, reports that nothing was changed, in JSON as `plan`.
+    pub(crate) fn confirms(self, question: &str, plan: &Value) -> Result<bool, Error> {
+        let mut answer = String::new();
+        let agrees = self != Self::Json
+            && io::stdin().is_terminal()
+            && write!(io::stderr(), "{question} [y/N] ").and_then(|()| io::stdin().read_line(&mut answer)).is_ok()
+            && matches!(&answer.trim().to_ascii_lowercase()[..], "y" | "yes");
+        if !agrees {
+            self.report("nothing was changed; --yes runs the plan without asking", plan)?;
+        }
+        Ok(agrees)
+    }
+
     /// Appends an entry of a scan to the output buffer.
     pub(crate) fn entry(self, written: &mut Vec<u8>, entry @ Entry { key, value, .. }: &Entry) {
         match self {

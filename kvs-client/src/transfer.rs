@@ -1,4 +1,4 @@
-//! The commands that copy a whole store: import, export and backup.
+//! The commands that copy the data of a store: import, export, backup and restore.
 
 pub(crate) mod archive;
 pub(crate) mod backup;
@@ -7,4 +7,5 @@ pub(crate) mod export;
 pub(crate) mod files;
 pub(crate) mod import;
 pub(crate) mod progress;
+pub(crate) mod restore;
 pub(crate) mod resume;

@@ -1,7 +1,9 @@
 //! Archives running stores, and restores them to a time.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod history;
 mod model;
+mod some_keys;
 
 use std::fs;
 use std::net::SocketAddr;

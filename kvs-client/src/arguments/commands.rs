@@ -15,6 +15,7 @@ use kvs_protocol::shards::MAX_SHARDS;
 use super::data::DataCommand;
 use super::expiry::duration;
 use super::kubectl::{KubectlCommand, namespace_flag};
+use super::restore::LocalRestoreFlags;
 use super::transfer::{ExportFlags, ImportFlags};
 
 /// The commands of `kvs-client`.
@@ -50,6 +51,11 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client archive /backups\n  kvs-client archive s3://backups/orders --keep 30d"
     )]
     Archive(ArchiveFlags),
+    /// Bring some keys back from a backup or an archive, while the store serves; prints the plan and asks first
+    #[command(
+        after_help = "Examples:\n  kvs-client restore --from monday --prefix cart: --replace\n  kvs-client restore --from s3://backups/orders --until 14:02 --key queue:mail --as restored:"
+    )]
+    Restore(LocalRestoreFlags),
     /// Give up the keys of a shard that has lost its data and has no backup, so that its slots are served again
     #[command(after_help = "Examples:\n  kvs-client forfeit --shard 1\n  kvs-client forfeit --shard 1 --yes")]
     Forfeit(ForfeitFlags),

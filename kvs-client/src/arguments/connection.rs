@@ -58,7 +58,11 @@ pub(crate) struct ConnectionFlags {
 
     /// The database, 0 to 15; by default 0, but `export` writes all databases
     #[arg(long, global = true, value_name = "NUMBER", env = "KVS_DB", value_parser = database)]
-    db: Option<u8>,
+    pub(crate) db: Option<u8>,
+
+    /// Whether `db` comes from the command line.
+    #[arg(skip)]
+    pub(crate) has_db_flag: bool,
 
     /// For --store and the kubectl commands: the kubeconfig file; by default the same as kubectl [env: KVS_KUBECONFIG]
     #[arg(long, global = true, value_name = "FILE")]
@@ -74,7 +78,7 @@ pub(crate) struct ConnectionFlags {
     timeout: u64,
 
     #[command(flatten)]
-    security: Security,
+    pub(crate) security: Security,
 }
 
 impl ConnectionFlags {

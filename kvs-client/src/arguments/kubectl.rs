@@ -4,11 +4,15 @@
 
 mod target;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
+use kvs_objects::archive::time;
+
+use super::restore::KeyFlags;
 
 pub(crate) use target::TargetFlags;
 
@@ -69,9 +73,14 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs backups quickstart\n  kubectl kvs backups --bucket shop --secret keys"
     )]
     Backups(KubectlBackupsFlags),
-    /// Create a store from a backup or from a time of an archive; with --in-place, replace the data of a store
+    /// List when a key was created, changed, removed, expired or evicted, from the archive
     #[command(
-        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest\n  kubectl kvs restore quickstart --in-place --until before-flush"
+        after_help = "Examples:\n  kubectl kvs history quickstart queue:mail\n  kubectl kvs history quickstart cart:7 --db 1 --since 14:00"
+    )]
+    History(HistoryFlags),
+    /// Restore a backup or a time of an archive: into a new store, --in-place, or only a --key, --prefix or --db
+    #[command(
+        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest\n  kubectl kvs restore quickstart --in-place --until before-flush\n  kubectl kvs restore quickstart --key queue:mail --until 14:02 --as restored:"
     )]
     Restore(RestoreFlags),
     /// Restore the newest backup into a scratch store, verify it, and delete the scratch store
@@ -107,6 +116,7 @@ impl KubectlCommand {
             Self::Hibernate(flags) | Self::Resume(flags) | Self::Pause(flags) | Self::Unpause(flags) => &flags.store,
             Self::Backup(flags) => &flags.store,
             Self::Restore(flags) => &flags.store,
+            Self::History(flags) => &flags.store,
             Self::Drill(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
         };
@@ -218,10 +228,41 @@ pub(crate) struct KubectlBackupsFlags {
     pub(crate) wait: u64,
 }
 
+/// The arguments of `history`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct HistoryFlags {
+    #[command(flatten)]
+    pub(crate) store: StoreFlags,
+    /// The key, in database 0 or in that of --db NUMBER
+    pub(crate) key: OsString,
+    /// The first time, such as 14:00 or '2d ago'; by default an hour before --until
+    #[arg(long, value_name = "TIME", env = "KVS_HISTORY_SINCE", value_parser = time::parse)]
+    pub(crate) since: Option<u64>,
+    /// The last time; by default now
+    #[arg(long, value_name = "TIME", env = "KVS_HISTORY_UNTIL", value_parser = time::parse)]
+    pub(crate) until: Option<u64>,
+    /// Print this many of the newest lines; of the older ones, ordinary changes are left out
+    // More lines might not fit into the log of a container.
+    #[arg(long, value_name = "LINES", default_value_t = 100, env = "KVS_HISTORY_LIMIT",
+          value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    pub(crate) limit: u32,
+    #[command(flatten)]
+    pub(crate) target: Box<TargetFlags>,
+    /// The store whose archive to read; by default the store itself
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_HISTORY_FROM_STORE")]
+    pub(crate) from_store: Option<String>,
+    /// The server image that reads the archive; by default that of the store or the operator
+    #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
+    pub(crate) image: Option<String>,
+    /// The maximum time to wait for the history
+    #[arg(long, value_name = "SECONDS", default_value_t = 900, env = "KVS_HISTORY_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
+}
+
 /// The arguments of `restore`.
 #[derive(Debug, Clone, Args)]
 #[command(group = clap::ArgGroup::new("choice").args(["newest", "until"]))]
-#[command(group = clap::ArgGroup::new("existing").args(["in_place", "continues"]).multiple(true))]
 pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
@@ -233,8 +274,10 @@ pub(crate) struct RestoreFlags {
     #[arg(long = "continue", env = "KVS_RESTORE_CONTINUE", value_parser = BoolishValueParser::new())]
     #[arg(conflicts_with_all = ["like", "size", "no_wait", "until", "from", "newest"])]
     pub(crate) continues: bool,
-    /// With --in-place, don't ask
-    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new(), requires = "existing")]
+    #[command(flatten)]
+    pub(crate) keys: Box<KeyFlags>,
+    /// With --in-place, --key, --prefix or --db, don't ask
+    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
     /// Restore this time from the archive: such as 14:02, '2026-03-01 14:02:30 UTC' or '10m ago'; or latest; or before-flush
     #[arg(long, value_name = "TIME", env = "KVS_RESTORE_UNTIL", conflicts_with = "from")]

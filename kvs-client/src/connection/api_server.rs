@@ -15,6 +15,7 @@ use futures::FutureExt as _;
 use hyper_util::client::proxy::matcher::Matcher;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
@@ -124,8 +125,20 @@ impl Cluster {
 
     /// Creates a store or a backup.
     pub(crate) async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<Value, ClusterError> {
+        self.create_owned(kind, name, spec, None).await
+    }
+
+    /// Like [`Self::create`]. Kubernetes deletes the object with its owner.
+    pub(crate) async fn create_owned(
+        &self,
+        kind: Kind,
+        name: &str,
+        spec: Value,
+        owner: Option<OwnerReference>,
+    ) -> Result<Value, ClusterError> {
         let (api, resource) = self.objects(kind);
-        let object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
+        let mut object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
+        object.metadata.owner_references = owner.map(|owner| vec![owner]);
         let permission = Permission::namespaced("create", kind.1, GROUP);
         self.call(permission, api.create(&PostParams::default(), &object)).await.map(json)
     }

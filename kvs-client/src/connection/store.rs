@@ -42,6 +42,13 @@ impl Store {
         }
     }
 
+    /// A store in the namespace of `cluster`.
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn in_cluster(cluster: &Cluster, name: &str, security: Security) -> Self {
+        let name = StoreName { namespace: cluster.namespace.clone(), name: name.to_owned() };
+        Self { name, access: ClusterAccess::default(), security, cluster: Some(cluster.clone()) }
+    }
+
     /// The KvsStore of shard `number`, if this one is shard `own`. Shard 2 of `orders` is `orders-s2`.
     pub(crate) fn sibling(&self, own: u32, number: u32) -> Self {
         let suffix = |number| if number == 0 { String::new() } else { format!("-s{number}") };

@@ -14,7 +14,7 @@ use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_protocol::kubernetes::layout::TERMINATION_LOG;
-use kvs_protocol::termination::Refusal;
+use kvs_protocol::termination::{Refusal, TerminationMessage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ use crate::transfer::backup::archived::{Resolved, Summary};
 
 /// The name of the Job's container.
 const CONTAINER: &str = "backups";
-/// The exit code of a client that does not have the command `backups`.
+/// The exit code of a program that does not have the command.
 const USAGE_EXIT_CODE: i64 = 2;
 
 /// A complete backup, as `kvs-client backups` prints it.
@@ -196,13 +196,21 @@ impl Reader<'_> {
 
     /// Runs `kvs-client backups` with further flags, and returns its log.
     async fn read(&self, target: &Target, flags: &[String]) -> Result<String, Error> {
+        self.run(&["/kvs-client", "backups"], target, &[&["--output=json".to_owned()], flags].concat()).await
+    }
+
+    /// Runs a command whose next word is the target, and returns its log.
+    pub(super) async fn run(&self, command: &[&str], target: &Target, flags: &[String]) -> Result<String, Error> {
+        let location = target.location();
+        let mut command = [command, &[&location, "--termination-log", TERMINATION_LOG]].concat();
+        command.extend(flags.iter().map(String::as_str));
         let Self { cluster, store, limit, .. } = *self;
         let image = match self.image {
             Some(image) => image.into(),
             None => default_image(cluster, store).await?,
         };
         let signals = DeferredSignals::begin();
-        let job = Job::create(cluster, manifest(store, target, flags, &image, limit)).await?;
+        let job = Job::create(cluster, manifest(store, target, &command, &image, limit)).await?;
         let log = signals.interruptible(read(cluster, &job, target, limit)).await;
         if let Err(error) = job.delete().await {
             print_info(&format!("Job {} was not deleted: {error}", job.name));
@@ -211,11 +219,8 @@ impl Reader<'_> {
     }
 }
 
-fn manifest(store: &Value, target: &Target, flags: &[String], image: &Value, limit: Duration) -> Value {
-    let location = target.location();
-    let mut command = vec!["/kvs-client", "backups", &location, "--output=json", "--termination-log", TERMINATION_LOG];
-    command.extend(flags.iter().map(String::as_str));
-    let mut job = job::manifest(store, "kvs-backups-", CONTAINER, image, &command);
+fn manifest(store: &Value, target: &Target, command: &[&str], image: &Value, limit: Duration) -> Value {
+    let mut job = job::manifest(store, "kvs-backups-", CONTAINER, image, command);
     // If this program is killed, Kubernetes ends the Job.
     job["spec"]["activeDeadlineSeconds"] = limit.as_secs().into();
     target.grant(&mut job, Access::Read);
@@ -275,12 +280,15 @@ fn refusal_in(message: &str) -> Option<String> {
     (error["refusal"].is_string() || Refusal::of_older_text(text).is_some()).then(|| text.to_owned())
 }
 
-/// Explains a failure of the Job's client. Its advice about `AWS_*` variables does not apply to this command.
+/// Explains a failure of the Job. The client's advice about `AWS_*` variables does not apply to this command.
 fn cause_of(exit_code: i64, message: &str) -> String {
+    if let Some(of_server) = TerminationMessage::parse(message) {
+        return of_server.text;
+    }
     let message: Value = serde_json::from_str(message).unwrap_or_default();
     let Some(text) = message["error"]["message"].as_str() else {
         return match exit_code {
-            USAGE_EXIT_CODE => "the image is too old to list backups; name a newer one with --image IMAGE".to_owned(),
+            USAGE_EXIT_CODE => "the image is too old for this command; name a newer one with --image IMAGE".to_owned(),
             _ => format!("the pod ended with exit code {exit_code}"),
         };
     };

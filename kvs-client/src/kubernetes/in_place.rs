@@ -15,15 +15,13 @@ mod jobs;
 mod plan;
 mod record;
 
-use std::io::{self, IsTerminal as _, Write as _};
-
 use kvs_objects::archive::time;
 use kvs_protocol::kubernetes::in_place::{Plan, State, Step};
 use serde_json::{Value, json};
 
 use super::{nodes, shards, source};
 use crate::arguments::RestoreFlags;
-use crate::cluster::{ClusterError, StoreName};
+use crate::cluster::{ClusterError, NOT_CONFIRMED, StoreName};
 use crate::connection::api_server::{Cluster, Condition, STORE, name_of, selector};
 use crate::error::Error;
 use crate::escape;
@@ -31,9 +29,6 @@ use crate::output::{self, Output, print_info};
 
 use jobs::Ending;
 pub(super) use record::latest;
-
-/// The exit code if the user has not agreed to the plan.
-const NOT_CONFIRMED: u8 = 8;
 
 /// Prints the plan and, if the user agrees, carries it out.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
@@ -44,8 +39,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
     if output != Output::Json {
         output::write(&[escape::join(&lines).as_bytes(), b"\n"])?;
     }
-    if !flags.yes && !flags.continues && (output == Output::Json || !agrees()) {
-        output.report("nothing was changed; --yes runs the plan without asking", &object(&plan, false))?;
+    if !flags.yes && !flags.continues && !output.confirms("Replace the data?", &object(&plan, false))? {
         return Err(Error::Reported(NOT_CONFIRMED));
     }
     let earlier = record::unfinished(&store);
@@ -78,14 +72,6 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
 /// The command that continues a restore.
 pub(super) fn continuation(id: &StoreName) -> String {
     format!("{} --continue", id.plugin("restore"))
-}
-
-/// Asks the user, if there is one.
-fn agrees() -> bool {
-    let mut answer = String::new();
-    io::stdin().is_terminal()
-        && write!(io::stderr(), "Replace the data? [y/N] ").and_then(|()| io::stdin().read_line(&mut answer)).is_ok()
-        && matches!(&answer.trim().to_ascii_lowercase()[..], "y" | "yes")
 }
 
 /// The work of this command on one recorded restore.

@@ -6,6 +6,8 @@
 
 use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::Resource as _;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kvs_protocol::kubernetes::layout::{DATA_MOUNT, TERMINATION_LOG, USER_ID};
 use kvs_protocol::termination::TerminationMessage;
@@ -133,6 +135,8 @@ pub(super) struct Job<'a> {
     cluster: &'a Cluster,
     pub(super) name: String,
     container: String,
+    /// Makes this Job the owner of an object; `None` unless this process has created the Job.
+    pub(super) as_owner: Option<OwnerReference>,
 }
 
 impl<'a> Job<'a> {
@@ -142,7 +146,12 @@ impl<'a> Job<'a> {
         let container = container.unwrap_or_default().to_owned();
         let job: batch::Job = serde_json::from_value(manifest).expect("the fields of a Job");
         let created = cluster.call(CREATE_JOB, cluster.api().create(&PostParams::default(), &job)).await?;
-        Ok(Self { cluster, name: created.metadata.name.unwrap_or_default(), container })
+        Ok(Self {
+            cluster,
+            as_owner: created.owner_ref(&()),
+            name: created.metadata.name.unwrap_or_default(),
+            container,
+        })
     }
 
     /// Like [`create`](Self::create), for a manifest with a name. A Job with that name is taken as it is.
@@ -156,7 +165,7 @@ impl<'a> Job<'a> {
 
     /// A Job that may exist.
     pub(super) fn named(cluster: &'a Cluster, name: String, container: &str) -> Self {
-        Self { cluster, name, container: container.to_owned() }
+        Self { cluster, name, container: container.to_owned(), as_owner: None }
     }
 
     /// Like [`delete`](Self::delete), for a Job that may be missing.

@@ -31,8 +31,13 @@ const NOT_COPIED: [(&str, &str); 6] = [
 
 /// Creates the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
+    if flags.yes {
+        return Err(Error::Usage("--yes goes with --in-place, --key, --prefix or --db".into()));
+    }
     if cluster.get(STORE, &id.name).await.is_ok() {
-        let cause = format!("{id} exists; add --in-place to replace its data, or give the new store another name");
+        let cause = format!(
+            "{id} exists; add --in-place to replace its data, --key or --prefix to restore some keys, or give the new store another name"
+        );
         return Err(ClusterError::WrongState(cause).into());
     }
     let (from, mut spec) = match (&flags.from, &flags.until) {

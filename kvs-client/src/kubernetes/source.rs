@@ -2,24 +2,91 @@
 
 use std::time::Duration;
 
-use kvs_objects::archive::{Until, time};
-use serde_json::Value;
+use k8s_openapi::jiff::Timestamp;
+use kvs_objects::archive::Until;
+use kvs_objects::archive::time::{self, Zone};
+use serde_json::{Value, json};
 
 use super::backups::{Listed, Reader};
 use super::collect::server_status;
 use super::target::Target;
+use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, name_of};
+use crate::connection::api_server::{BACKUP, Cluster, Condition, name_of};
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::escape;
 use crate::output::print_info;
 use crate::transfer::backup::archived::Resolved;
+use crate::transfer::restore::CHANGES_WAIT;
 
-/// The archiver uploads new changes within this time.
-const CHANGES_WAIT: Duration = Duration::from_secs(15);
 /// The archiver uploads the log of an idle store within this time.
 const IDLE_WAIT: Duration = Duration::from_secs(75);
+
+/// The data to restore.
+pub(super) struct Data {
+    pub(super) description: String,
+    pub(super) target: Target,
+    /// What selects the data in `target`: the flags of `kvs-server restore`, and the value of `spec.bootstrap`.
+    pub(super) flags: Vec<String>,
+    pub(super) bootstrap: Value,
+    pub(super) shards: u32,
+    /// The size of the largest part, or an estimate.
+    pub(super) bytes: u64,
+    /// The data has all writes up to this time.
+    pub(super) at_ms: Option<u64>,
+}
+
+impl Data {
+    pub(super) async fn find(reader: &Reader<'_>, id: &StoreName, flags: &RestoreFlags) -> Result<Self, Error> {
+        let (from_store, zone) = (flags.from_store.as_deref(), Zone::local());
+        if let Some(until) = &flags.until {
+            let (until, target) = (self::until(until)?, Target::find_archive(reader.store, &id.name, &flags.target)?);
+            let point = point(reader, &target, until, id, from_store).await?;
+            return Ok(Self {
+                description: format!("its state of {} (archive in {})", point.describe(&zone), target.describe()),
+                flags: point.server_flags(),
+                bootstrap: bootstrap(&target, &point),
+                shards: point.shards.iter().max().map_or(1, |last| last + 1),
+                bytes: point.bytes,
+                at_ms: Some(point.at_ms),
+                target,
+            });
+        }
+        let (target, sha256) = match &flags.from {
+            Some(from) => {
+                let backup = reader.cluster.get(BACKUP, from).await?;
+                let incomplete = || ClusterError::WrongState(format!("backup {}/{from} is not complete", id.namespace));
+                let (status, target) = (&backup["status"], Target::of_spec(&backup["spec"]["target"]));
+                let (path, sha256) = status["path"].as_str().zip(status["sha256"].as_str()).ok_or_else(incomplete)?;
+                (target.at(path), Some(format!("--sha256={sha256}")))
+            }
+            None => (Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name), None),
+        };
+        let backup = match flags.from.is_some() || flags.target.path.is_some() && !flags.newest {
+            true => named(reader, &target, id).await?,
+            false => newest(reader, &target, id, from_store).await?,
+        };
+        let at = backup.started.as_ref().unwrap_or(&backup.completed).parse::<Timestamp>().ok();
+        let (target, at_ms) = (target.at(&backup.path), at.and_then(|at| u64::try_from(at.as_millisecond()).ok()));
+        let owner = backup
+            .origin
+            .store
+            .as_ref()
+            .filter(|owner| **owner != id.to_string())
+            .map(|owner| format!("store {owner}"));
+        let facts = at_ms
+            .map(|at| zone.plain(at))
+            .into_iter()
+            .chain(backup.keys.map(|keys| format!("{keys} keys")))
+            .chain(owner);
+        let description = format!("the backup {} ({})", target.describe(), facts.collect::<Vec<_>>().join(", "));
+        let (shards, bytes) = (backup.shard_count().unwrap_or(1), backup.bytes / backup.shards.len().max(1) as u64);
+        let bootstrap =
+            flags.from.as_ref().map_or_else(|| target.to_spec(), |name| json!({"backupRef": {"name": name}}));
+        Ok(Self { description, target, bootstrap, flags: sha256.into_iter().collect(), shards, bytes, at_ms })
+    }
+}
 
 /// Reads the value of `--until`.
 pub(super) fn until(text: &str) -> Result<Until, Error> {
@@ -47,7 +114,7 @@ pub(super) async fn newest(
 }
 
 /// The backup whose directory is `target`.
-pub(super) async fn named(reader: &Reader<'_>, target: &Target, id: &StoreName) -> Result<Listed, Error> {
+async fn named(reader: &Reader<'_>, target: &Target, id: &StoreName) -> Result<Listed, Error> {
     let found = reader.list(&target.parent()).await?.into_iter().find(|backup| Some(&backup.path[..]) == target.path());
     let missing = || format!("{} is not a complete backup; `{}` lists them", target.describe(), id.plugin("backups"));
     Ok(found.ok_or_else(|| ClusterError::WrongState(missing()))?)
@@ -82,7 +149,12 @@ pub(super) async fn point(
 
 /// Waits until the archive of a store has its last changes. Returns what the archive lacks if it does not keep up.
 pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<String> {
-    drain(cluster, store, time::now(), CHANGES_WAIT).await
+    writes_by(cluster, store, time::now()).await
+}
+
+/// Like [`last_writes`], for the changes up to the time `at`.
+pub(super) async fn writes_by(cluster: &Cluster, store: &Value, at: u64) -> Option<String> {
+    drain(cluster, store, at, CHANGES_WAIT).await
 }
 
 /// What the archive of a store lacks now, if it does not keep up.

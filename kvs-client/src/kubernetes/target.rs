@@ -95,9 +95,21 @@ impl Target {
     /// The directory of the archive that the flags name; by default that of `store`, which may be null. The default
     /// directory is `name`.
     pub(super) fn find_archive(store: &Value, name: &str, flags: &TargetFlags) -> Result<Self, Error> {
+        Self::find_archive_for("--until", store, name, flags)
+    }
+
+    /// Like [`Self::find_archive`]. The error says that `purpose` needs an archive.
+    pub(super) fn find_archive_for(
+        purpose: &str,
+        store: &Value,
+        name: &str,
+        flags: &TargetFlags,
+    ) -> Result<Self, Error> {
         let target = Self::of_flags(flags)?.or_else(|| Some(Self::of_archive(store)?.or_at(flags)));
-        let advice = "--until needs an archive: name a store with spec.archive, or the archive with --bucket NAME or --claim PVC";
-        target.map(|target| target.or_in(name)).ok_or_else(|| Error::Usage(advice.to_owned()))
+        let advice = "name a store with spec.archive, or the archive with --bucket NAME or --claim PVC";
+        target
+            .map(|target| target.or_in(name))
+            .ok_or_else(|| Error::Usage(format!("{purpose} needs an archive: {advice}")))
     }
 
     /// This target, in the directory `default` unless it names one.

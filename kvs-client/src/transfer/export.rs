@@ -7,22 +7,25 @@
 //! a pipe fails, because the reader has already consumed the output.
 
 mod encode;
+mod functions;
 mod pages;
 mod partial;
 mod redis;
 
-use std::io::{self, IsTerminal as _};
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 
+use kvs_objects::selection::Selection;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::arguments::ExportFlags;
 use crate::connection::shards::Router;
-use crate::error::Error;
+use crate::error::{Error, cannot_write};
 use crate::escape;
-use crate::output::{Output, print_info};
+use crate::output::{Output, clear_redrawn, print_info};
 use crate::transfer::collection::ExpiryForm;
 use crate::transfer::progress::Progress;
 use crate::transfer::resume::{Checkpoint, database_flag};
@@ -42,9 +45,34 @@ pub(crate) async fn run(
     flags: ExportFlags,
     output: Output,
 ) -> Result<(), Error> {
-    if let Some(url) = &flags.to_redis {
-        return redis::run(session, chosen, url, &flags, output).await;
+    let is_whole = flags.prefix.is_empty();
+    match &flags.to_redis {
+        Some(url) => redis::run(session, chosen, url, &flags, output).await?,
+        None => write(session, chosen, flags, output).await?,
     }
+    if is_whole {
+        functions::warn(session).await;
+    }
+    Ok(())
+}
+
+/// Appends some keys to a temporary file, as JSON lines.
+pub(crate) async fn selected(session: &mut Router, selection: &Selection, mut file: File) -> Result<(), Error> {
+    for prefix in selection.prefixes() {
+        let mut pages = Pages::open(session, Some(selection.database), prefix.to_vec(), Some(ExpiryForm::Time)).await?;
+        pages.only = Some(selection.clone());
+        let progress = Progress::new("exported", 0, pages.total);
+        let mut export = Export { pages, is_first: true, encoder: Encoder::JSON_LINES, progress };
+        while let Some(page) = export.next_page(session).await? {
+            file.write_all(&page).map_err(|error| cannot_write(std::env::temp_dir(), &error))?;
+        }
+    }
+    clear_redrawn();
+    Ok(())
+}
+
+/// Exports into a file, or to standard output.
+async fn write(session: &mut Router, chosen: Option<u8>, flags: ExportFlags, output: Output) -> Result<(), Error> {
     let (mut encoder, prefix) = (Encoder::new(&flags)?, flags.prefix.into_vec());
     let mut file = (flags.file != Path::new("-")).then(|| PartialFile::open(&flags.file)).transpose()?;
     match (&mut file, flags.resume) {

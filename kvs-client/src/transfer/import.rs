@@ -18,6 +18,7 @@ mod queue;
 mod rdb;
 mod redis;
 mod redis_file;
+mod restored;
 mod storer;
 mod verify;
 
@@ -42,6 +43,7 @@ use queue::{Batches, Queue};
 use rdb::RdbReader;
 use redis::RedisSource;
 use redis_file::RedisFile;
+pub(crate) use restored::{OldKeys, Survey};
 use storer::{Storer, reworded};
 
 /// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a

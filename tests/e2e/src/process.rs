@@ -202,6 +202,12 @@ impl Background {
         }
     }
 
+    /// The process id; `None` after the exit.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.child.id()
+    }
+
     /// Waits until the program has exited successfully, and returns its standard error.
     ///
     /// # Errors

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::jiff::Timestamp;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_protocol::kubernetes::in_place::{Plan, Step};
 use serde_json::Value;
@@ -12,28 +11,17 @@ use serde_json::Value;
 use super::record;
 use crate::arguments::{RestoreFlags, time_left};
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, Condition, STORE, member_count, name_of, selector};
+use crate::connection::api_server::{Cluster, Condition, STORE, member_count, name_of, selector};
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::kubernetes::backups::{Reader, default_image};
 use crate::kubernetes::collect::server_status;
+use crate::kubernetes::source::Data;
 use crate::kubernetes::target::Target;
 use crate::kubernetes::{nodes, shards, source};
 
 /// A member that only restarts has a pod on a node again within this time.
 const RESTART_LIMIT: Duration = Duration::from_secs(5);
-
-/// The data to restore.
-struct Data {
-    description: String,
-    target: Target,
-    flags: Vec<String>,
-    shards: u32,
-    /// The size of the largest part, or an estimate.
-    bytes: u64,
-    /// The data has all writes up to this time.
-    at_ms: Option<u64>,
-}
 
 /// The plan of an unfinished restore with the same flags or without any, or else a new one. Also returns its text.
 pub(super) async fn find(
@@ -76,8 +64,8 @@ pub(super) async fn find(
     // The archiver may have reported meanwhile.
     let store = &cluster.get(STORE, &id.name).await?;
     let archive = usable_archive(cluster, store).await;
-    let undo = data.undo(cluster, id, store, archive.as_ref()).await;
-    let mut lines = data.check(cluster, id, store, &undo).await?;
+    let undo = undo(&data, cluster, id, store, archive.as_ref()).await;
+    let mut lines = check(&data, cluster, id, store, &undo).await?;
     lines.extend(
         earlier.as_ref().map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
     );
@@ -155,96 +143,51 @@ async fn usable_archive(cluster: &Cluster, store: &Value) -> Option<Target> {
     Target::of_archive(store).filter(|_| is_usable)
 }
 
-impl Data {
-    async fn find(reader: &Reader<'_>, id: &StoreName, flags: &RestoreFlags) -> Result<Self, Error> {
-        let (from_store, zone) = (flags.from_store.as_deref(), Zone::local());
-        if let Some(until) = &flags.until {
-            let (until, target) = (source::until(until)?, Target::find_archive(reader.store, &id.name, &flags.target)?);
-            let point = source::point(reader, &target, until, id, from_store).await?;
-            let owner = point.store.iter().map(|store| format!("--from-store={store}"));
-            return Ok(Self {
-                description: format!("its state of {} (archive in {})", point.describe(&zone), target.describe()),
-                flags: owner.chain([format!("--until={}", point.until)]).collect(),
-                shards: point.shards.iter().max().map_or(1, |last| last + 1),
-                bytes: point.bytes,
-                at_ms: Some(point.at_ms),
-                target,
-            });
-        }
-        let (target, sha256) = match &flags.from {
-            Some(from) => {
-                let backup = reader.cluster.get(BACKUP, from).await?;
-                let incomplete = || ClusterError::WrongState(format!("backup {}/{from} is not complete", id.namespace));
-                let (status, target) = (&backup["status"], Target::of_spec(&backup["spec"]["target"]));
-                let (path, sha256) = status["path"].as_str().zip(status["sha256"].as_str()).ok_or_else(incomplete)?;
-                (target.at(path), Some(format!("--sha256={sha256}")))
-            }
-            None => (Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name), None),
-        };
-        let backup = match flags.from.is_some() || flags.target.path.is_some() && !flags.newest {
-            true => source::named(reader, &target, id).await?,
-            false => source::newest(reader, &target, id, from_store).await?,
-        };
-        let at = backup.started.as_ref().unwrap_or(&backup.completed).parse::<Timestamp>().ok();
-        let (target, at_ms) = (target.at(&backup.path), at.and_then(|at| u64::try_from(at.as_millisecond()).ok()));
-        let owner = backup
-            .origin
-            .store
-            .as_ref()
-            .filter(|owner| **owner != id.to_string())
-            .map(|owner| format!("store {owner}"));
-        let facts = at_ms
-            .map(|at| zone.plain(at))
-            .into_iter()
-            .chain(backup.keys.map(|keys| format!("{keys} keys")))
-            .chain(owner);
-        let description = format!("the backup {} ({})", target.describe(), facts.collect::<Vec<_>>().join(", "));
-        let (shards, bytes) = (backup.shard_count().unwrap_or(1), backup.bytes / backup.shards.len().max(1) as u64);
-        Ok(Self { description, target, flags: sha256.into_iter().collect(), shards, bytes, at_ms })
+/// Says which of the lost writes another restore can bring back.
+async fn undo(data: &Data, cluster: &Cluster, id: &StoreName, store: &Value, archive: Option<&Target>) -> String {
+    let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
+    let Some(archive) = archive else { return format!("the store has no current archive; {backup}") };
+    let can_add = archive.is_bucket() || archive.is_beside(&data.target);
+    let rest = if can_add { ", and this restore tries to add the rest" } else { "" };
+    match source::lack(cluster, store).await {
+        Some(lack) => format!("{lack}{rest}; {backup}"),
+        None => format!(
+            "the archive keeps these writes up to 5 s before the stop{rest}, so another restore can bring them back"
+        ),
     }
+}
 
-    /// Says which of the lost writes another restore can bring back.
-    async fn undo(&self, cluster: &Cluster, id: &StoreName, store: &Value, archive: Option<&Target>) -> String {
-        let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
-        let Some(archive) = archive else { return format!("the store has no current archive; {backup}") };
-        let can_add = archive.is_bucket() || archive.is_beside(&self.target);
-        let rest = if can_add { ", and this restore tries to add the rest" } else { "" };
-        match source::lack(cluster, store).await {
-            Some(lack) => format!("{lack}{rest}; {backup}"),
-            None => format!(
-                "the archive keeps these writes up to 5 s before the stop{rest}, so another restore can bring them back"
-            ),
-        }
-    }
-
-    /// Refuses data that does not fit beside the present data. Returns the text of the plan.
-    async fn check(&self, cluster: &Cluster, id: &StoreName, store: &Value, undo: &str) -> Result<Vec<String>, Error> {
-        let (members, mut keys) = (member_count(store), Some(0));
-        for (_, shard) in shards::all(store) {
-            let pods = (0..members).map(|member| format!("{shard}-{member}"));
-            let statuses = join_all(pods.map(async |pod| Some((server_status(cluster, &pod).await.ok()?, pod)))).await;
-            keys = keys
-                .zip(statuses.iter().flatten().filter_map(|(status, _)| status.keys).max())
-                .map(|(sum, own)| sum + own);
-            for (status, pod) in statuses.into_iter().flatten() {
-                if let Some(free) = status.volume.map(|volume| volume.available_bytes).filter(|free| *free < self.bytes)
-                {
-                    return Err(ClusterError::WrongState(format!(
-                        "the volume of {pod} has {free} bytes free, and needs {} beside its present data; raise \
-                         spec.storage.size, or restore into a new store",
-                        self.bytes
-                    ))
-                    .into());
-                }
+/// Refuses data that does not fit beside the present data. Returns the text of the plan.
+async fn check(
+    data: &Data,
+    cluster: &Cluster,
+    id: &StoreName,
+    store: &Value,
+    undo: &str,
+) -> Result<Vec<String>, Error> {
+    let (members, mut keys) = (member_count(store), Some(0));
+    for (_, shard) in shards::all(store) {
+        let pods = (0..members).map(|member| format!("{shard}-{member}"));
+        let statuses = join_all(pods.map(async |pod| Some((server_status(cluster, &pod).await.ok()?, pod)))).await;
+        keys =
+            keys.zip(statuses.iter().flatten().filter_map(|(status, _)| status.keys).max()).map(|(sum, own)| sum + own);
+        for (status, pod) in statuses.into_iter().flatten() {
+            if let Some(free) = status.volume.map(|volume| volume.available_bytes).filter(|free| *free < data.bytes) {
+                return Err(ClusterError::WrongState(format!(
+                    "the volume of {pod} has {free} bytes free, and needs {} beside its present data; raise \
+                     spec.storage.size, or restore into a new store",
+                    data.bytes
+                ))
+                .into());
             }
         }
-        let since = self.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
-        let present = keys.map(|keys| format!("; the store has {keys} keys now"));
-        Ok(vec![
-            format!("plan: replace the data of {id} with {}", self.description),
-            format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),
-            format!("undo: {undo}"),
-            "down: all members stop until the data is restored; the Service and the Secrets stay".to_owned(),
-        ])
     }
+    let since = data.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
+    let present = keys.map(|keys| format!("; the store has {keys} keys now"));
+    Ok(vec![
+        format!("plan: replace the data of {id} with {}", data.description),
+        format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),
+        format!("undo: {undo}"),
+        "down: all members stop until the data is restored; the Service and the Secrets stay".to_owned(),
+    ])
 }

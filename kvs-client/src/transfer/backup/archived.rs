@@ -9,7 +9,6 @@ use kvs_protocol::archive::Flush;
 use kvs_protocol::termination::Refusal;
 use serde::{Deserialize, Serialize};
 
-use crate::arguments::BackupsFlags;
 use crate::error::{Error, cannot_read};
 
 /// What an archive has of one store.
@@ -132,11 +131,9 @@ impl Summary {
 }
 
 impl Resolved {
-    pub(super) fn find(target: &Location, until: Until, flags: &BackupsFlags) -> Result<Self, Error> {
-        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
-        let zone = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
+    pub(crate) fn find(target: &Location, until: Until, wanted: Wanted<'_>, zone: &Zone) -> Result<Self, Error> {
         let own = read(target)?.of_store(wanted).map_err(|cause| (Refusal::BackupAmbiguous, cause));
-        let point = own.and_then(|catalogue| catalogue.resolve(until, &zone)).map_err(|(refusal, cause)| {
+        let point = own.and_then(|catalogue| catalogue.resolve(until, zone)).map_err(|(refusal, cause)| {
             Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
         })?;
         let bytes = point.parts.iter().map(|part| part.bases[0].bytes).max().unwrap_or(0);
@@ -149,6 +146,12 @@ impl Resolved {
             bytes,
             store,
         })
+    }
+
+    /// The flags with which `kvs-server restore` restores this state.
+    pub(crate) fn server_flags(&self) -> Vec<String> {
+        let owner = self.store.iter().map(|store| format!("--from-store={store}"));
+        owner.chain([format!("--until={}", self.until)]).collect()
     }
 
     /// Such as `2026-03-01 14:02:30 UTC, before a flush of 20 keys of all databases`.

@@ -6,7 +6,7 @@ use std::path::Path;
 use kvs_objects::Location;
 use kvs_objects::archive::time::Zone;
 use kvs_objects::backups::{self, Backup};
-use kvs_objects::origin::Origin;
+use kvs_objects::origin::{Origin, Wanted};
 use kvs_objects::shards::PartList;
 use serde_json::{Value, json};
 
@@ -34,7 +34,9 @@ pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
 fn lines(flags: &BackupsFlags) -> Result<Vec<(String, Value)>, Error> {
     let (target, zone) = (Location::parse(&flags.location)?, Zone::local());
     if let Some(until) = flags.until {
-        let point = Resolved::find(&target, until, flags)?;
+        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
+        let of_user = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
+        let point = Resolved::find(&target, until, wanted, &of_user)?;
         return Ok(vec![(point.describe(&zone), json!({"point": point}))]);
     }
     let backups = backup_lines(&flags.location)?;

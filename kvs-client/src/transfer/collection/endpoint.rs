@@ -139,12 +139,14 @@ impl StoreEndpoint {
 
     /// Whether the server is recent enough to store collections.
     pub(crate) async fn has_collections(&mut self) -> Result<bool, Error> {
-        if !self.has_collections {
-            // An older server would log HSET itself as unsupported, and so mislead its administrator.
-            let described = self.send(0, &[command(&[b"COMMAND", b"INFO", b"HSET"])]).await?.pop();
-            self.has_collections = matches!(described.and_then(Reply::into_array).as_deref(), Some([Reply::Array(_)]));
-        }
+        self.has_collections = self.has_collections || self.has_command(b"HSET").await?;
         Ok(self.has_collections)
+    }
+
+    /// Whether the server has a command. An older one would log a call as unsupported, and so mislead its administrator.
+    pub(crate) async fn has_command(&mut self, name: &[u8]) -> Result<bool, Error> {
+        let described = self.send(0, &[command(&[b"COMMAND", b"INFO", name])]).await?.pop();
+        Ok(matches!(described.and_then(Reply::into_array).as_deref(), Some([Reply::Array(_)])))
     }
 
     /// The time of the store, in milliseconds since 1970; `None` if the server does not tell.

@@ -46,6 +46,10 @@ impl Part {
         self.key.len() + bytes_of(&self.elements) + self.groups.len() * GROUP_PART_BYTES
     }
 
+    pub(crate) const fn count_elements(&self) -> usize {
+        self.elements.len()
+    }
+
     /// The value of `before` in the next part.
     pub(super) fn end(&self) -> usize {
         self.before + self.elements.len() + self.groups.len()

@@ -6,13 +6,14 @@
 //! Invariants: a key is replaced in one step, or not at all. Each pipeline leaves the same data when it is repeated. A
 //! repeated copy begins with an empty staging key, and an abandoned staging key expires.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::MAX_TIME_MS;
 use kvs_protocol::shards::{SLOTS, slot_of};
 
-use super::endpoint::{Command, Endpoint, command, transact};
+use super::endpoint::{Command, Endpoint, command, for_each_key, transact};
 use super::kind::Kind;
 use super::part::{Element, PIECE_BYTES, Part, split};
 use super::sorter::Sorter;
@@ -53,6 +54,10 @@ pub(crate) struct Writer {
     has_seeds: bool,
     /// The elements of the staged collection that are not written yet.
     sorter: Option<Sorter>,
+    /// What precedes [`STAGING_SUFFIX`].
+    staging_id: String,
+    /// The database and the staging key of an incomplete collection.
+    staged: Option<(u32, Vec<u8>)>,
 }
 
 impl Writer {
@@ -66,12 +71,25 @@ impl Writer {
             piece_bytes: PIECE_BYTES,
             has_seeds: true,
             sorter: None,
+            staging_id: String::new(),
+            staged: None,
         }
     }
 
     /// Redis refuses a word that is too long before it runs the transaction.
     pub(crate) fn for_redis() -> Self {
         Self { accepted_bytes: usize::MAX, is_store: false, has_seeds: false, ..Self::for_store(false) }
+    }
+
+    /// Makes the staging keys unique. A later copy then does not replace an abandoned one.
+    pub(crate) fn use_own_staging_keys(&mut self) {
+        self.staging_id = format!(".{:08x}", RandomState::new().hash_one(()) >> 32);
+    }
+
+    /// Removes the staging key of an incomplete collection.
+    pub(crate) async fn discard_staged(&mut self, endpoint: &mut impl Endpoint) -> Result<(), Error> {
+        let Some((database, key)) = self.staged.take() else { return Ok(()) };
+        for_each_key(endpoint, database, b"DEL", &[key]).await.map(drop)
     }
 
     /// Writes parts, each into its database. `written` must be 0, and counts the parts up to the first that failed.
@@ -123,6 +141,7 @@ impl Writer {
     /// replaced with its end.
     async fn stage(&mut self, endpoint: &mut impl Endpoint, database: u32, part: &Part) -> Result<(), Error> {
         let key = self.staging_key(part);
+        self.staged = Some((database, key.clone()));
         match self.sorter.as_mut().filter(|_| part.before > 0) {
             Some(sorter) => {
                 if sorter.add(&part.elements) || part.is_last {
@@ -144,6 +163,7 @@ impl Writer {
             commands.extend(complete(part, &key).into_iter().chain(self.rename(part, &key)));
             let replies = run(endpoint, database, commands).await?;
             self.count_kept(&replies);
+            self.staged = None;
         }
         Ok(())
     }
@@ -163,7 +183,8 @@ impl Writer {
                 (0, _) => vec![command(&[b"DEL", &key])],
                 // Removes what an earlier attempt of this transaction has appended.
                 (_, Kind::List) => vec![command(&[b"LTRIM", &key, b"0", (length - 1).to_string().as_bytes()])],
-                _ => Vec::new(),
+                // Its reply shows whether the earlier elements were evicted or flushed meanwhile.
+                _ => vec![expire(&key, STAGING_EXPIRY)],
             };
             commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
             commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
@@ -175,6 +196,9 @@ impl Writer {
                 }
                 replies => replies?,
             };
+            if length > 0 && !piece.is_empty() && replies.first() == Some(&Reply::Number(0)) {
+                return Err(Error::Data(format!("'{}' was removed or evicted meanwhile; copy again", excerpt(&key))));
+            }
             length += piece.len();
             if part.kind == Kind::List && replies.last().and_then(Reply::count) != Some(length) {
                 let key = excerpt(&key);
@@ -215,7 +239,7 @@ impl Writer {
     }
 
     pub(crate) fn staging_key(&self, part: &Part) -> Vec<u8> {
-        let key = [&part.key, STAGING_SUFFIX].concat();
+        let key = [&part.key, self.staging_id.as_bytes(), STAGING_SUFFIX].concat();
         if !self.keeps_slots || slot_of(&key) == slot_of(&part.key) {
             return key;
         }

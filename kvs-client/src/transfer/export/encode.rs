@@ -40,6 +40,17 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
+    pub(super) const JSON_LINES: Self = Self {
+        format: FileFormat::Jsonl,
+        separator: b',',
+        is_gzip: false,
+        escapes_formulas: false,
+        has_databases: false,
+        expiring: 0,
+        formulas: 0,
+        left_out: None,
+    };
+
     pub(super) fn new(flags: &ExportFlags) -> Result<Self, Error> {
         let name = FileName::of(&flags.file);
         if flags.format.is_none() && UNSUPPORTED.contains(&name.extension.as_str()) {
@@ -51,10 +62,7 @@ impl Encoder {
             separator: if name.extension == "tsv" { b'\t' } else { b',' },
             is_gzip: name.is_gzip,
             escapes_formulas: flags.escape_formulas,
-            has_databases: false,
-            expiring: 0,
-            formulas: 0,
-            left_out: None,
+            ..Self::JSON_LINES
         })
     }
 

@@ -5,6 +5,7 @@
 //! returned exactly once. Without `--db`, database 0 is read even if it is empty, so there is always a page. A cursor
 //! never points into a collection.
 
+use kvs_objects::selection::Selection;
 use kvs_protocol::{Entry, ErrorCode};
 
 use crate::connection::databases;
@@ -47,6 +48,8 @@ pub(super) struct Pages {
     /// The databases to read, in ascending order; never empty.
     databases: Vec<u8>,
     prefix: Vec<u8>,
+    /// The keys to read among those with the prefix; `None` for all.
+    pub(super) only: Option<Selection>,
     /// The index in `databases` of the database that `scan` reads.
     current: usize,
     scan: Scan,
@@ -77,6 +80,7 @@ impl Pages {
             databases: std::iter::once(first).chain(others.iter().map(|(database, _)| *database)).collect(),
             scan: Scan::new(first, prefix.clone(), true),
             prefix,
+            only: None,
             current: 0,
             is_in_collections: false,
             strings: SeenStrings::default(),
@@ -97,7 +101,11 @@ impl Pages {
             if let Some(reader) = self.reader.as_mut().filter(|reader| !reader.is_idle()) {
                 return Ok(Some((database, Page::Collections(reader.next(&mut self.store).await?))));
             }
-            match self.scan.next_page(session, u64::MAX).await? {
+            let mut page = self.scan.next_page(session, u64::MAX).await?;
+            if let Some((page, only)) = page.as_mut().zip(self.only.as_ref()) {
+                page.retain(|entry| only.has(database, &entry.key));
+            }
+            match page {
                 Some(page) if self.is_in_collections => {
                     let keys = self.strings.others(page);
                     let kinds = self.store.kinds(session, database, &keys).await?;

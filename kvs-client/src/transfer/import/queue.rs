@@ -86,6 +86,8 @@ pub(super) struct Queue {
     free_bytes: Arc<Semaphore>,
     /// The condition for storing an entry.
     condition: Expected,
+    /// What is put before each key.
+    prefix: Vec<u8>,
 }
 
 /// The receiving half of the queue, which returns the entries in batches.
@@ -98,12 +100,21 @@ pub(super) struct Batches {
 pub(super) fn new(condition: Expected) -> (Queue, Batches) {
     let (sender, receiver) = mpsc::channel(MAX_ENTRIES);
     (
-        Queue { sender, free_bytes: Arc::new(Semaphore::new(MAX_BYTES as usize)), condition },
+        Queue { sender, free_bytes: Arc::new(Semaphore::new(MAX_BYTES as usize)), condition, prefix: Vec::new() },
         Batches { receiver, received: VecDeque::new() },
     )
 }
 
 impl Queue {
+    /// Puts a prefix before each key.
+    pub(super) fn with_prefix(self, prefix: &[u8]) -> Self {
+        Self { prefix: prefix.to_vec(), ..self }
+    }
+
+    fn renamed(&self, key: Vec<u8>) -> Vec<u8> {
+        if self.prefix.is_empty() { key } else { [&self.prefix[..], &key].concat() }
+    }
+
     /// Adds an entry. Waits while the queue is full.
     pub(super) async fn push(&self, Entry { database, key, value, expiry }: Entry, origin: Origin) {
         let bytes = key.len() + value.len();
@@ -113,12 +124,14 @@ impl Queue {
             Expiry::After(time) => Expiry::After(time.min(MAX_TIME_MS)),
             other => other,
         };
-        let update = Update { key, condition: self.condition.clone(), action: Action::Set { value, expiry } };
+        let update =
+            Update { key: self.renamed(key), condition: self.condition.clone(), action: Action::Set { value, expiry } };
         self.send(database, Item::String(update.into()), origin, bytes).await;
     }
 
     /// Adds a part of a collection. Waits while the queue is full.
-    pub(super) async fn push_part(&self, database: u8, part: Part, origin: Origin) {
+    pub(super) async fn push_part(&self, database: u8, mut part: Part, origin: Origin) {
+        part.key = self.renamed(part.key);
         let bytes = part.bytes();
         self.send(database, Item::Part(Box::new(part)), origin, bytes).await;
     }

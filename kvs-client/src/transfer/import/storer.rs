@@ -41,6 +41,17 @@ impl Storer {
         Self { name: Some(name), checkpoint, ..self }
     }
 
+    /// Builds collections under keys that no other client uses.
+    pub(super) fn with_own_staging_keys(mut self) -> Self {
+        self.writer.use_own_staging_keys();
+        self
+    }
+
+    /// Removes the staging key of an incomplete collection.
+    pub(super) async fn discard_staged(&mut self) -> Result<(), Error> {
+        self.writer.discard_staged(&mut self.store).await
+    }
+
     /// The number of keys that `--if-missing` has skipped.
     pub(super) const fn kept(&self) -> u64 {
         self.kept + self.writer.kept

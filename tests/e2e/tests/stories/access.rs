@@ -172,7 +172,7 @@ pub(super) fn certificate_and_key(store: &str, namespace: &str) -> Result<(Strin
     issue(store, namespace).map(|(_, chain, key)| (chain, key))
 }
 
-/// Generates a CA certificate, a certificate for `store`, and the store's private key, all as PEM.
+/// Generates a CA certificate, a certificate for `store` and its second shard, and the private key, all as PEM.
 pub(super) fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failure> {
     let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
@@ -182,7 +182,8 @@ pub(super) fn issue(store: &str, namespace: &str) -> Result<(String, String, Str
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this test");
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
-    let params = CertificateParams::new(vec![format!("{store}.{namespace}.svc")]).map_err(failed)?;
+    let params =
+        CertificateParams::new(["", "-s1"].map(|shard| format!("{store}{shard}.{namespace}.svc"))).map_err(failed)?;
     let certificate = params.signed_by(&key, &ca).map_err(failed)?;
     Ok((ca.pem(), certificate.pem(), key.serialize_pem()))
 }

@@ -35,7 +35,7 @@ const CLEAN_UP: &str = "set +e
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
     exit 0";
 /// The section of docs/backup.md that needs an archive.
-const GOING_BACK: &str = "I need to go back";
+pub(super) const GOING_BACK: &str = "I need to go back";
 /// Creates and installs a parent chart.
 const PARENT: &str = "mkdir DIRECTORY/charts
     cp -R charts/kvs-operator charts/kvs-store DIRECTORY/charts/
@@ -161,9 +161,11 @@ pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
     assert_eq!(namespace.store("orders-copy").get("order/1").await?, "kept");
 
     orders.client(["redis", "FLUSHALL"]).succeed().await?;
-    terminal
-        .follow(&Page::read("docs/backup.md")?.take_section(GOING_BACK)?.with("--in-place", "--in-place --yes"))
-        .await?;
+    // `going_back::some_keys_return` runs the commands that name a time.
+    let commands = Page::read("docs/backup.md")?.take_section(GOING_BACK)?.block_commands();
+    for line in commands.iter().filter(|line| !line.contains(" 14:")) {
+        terminal.run(&line.replace("--in-place", "--in-place --yes")).await?;
+    }
     assert_eq!(orders.get("order/1").await?, "kept");
 
     // The last line of a restore names the point that undoes it.

@@ -1,4 +1,4 @@
-//! Tests archives in the bucket of a real S3 server, and restores in place.
+//! Tests archives in the bucket of a real S3 server, restores in place, and restores of some keys.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,15 +6,19 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::Page;
 use kvs_e2e::process::{Background, Program};
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
+use kvs_e2e::terminal::Terminal;
 use kvs_e2e::{Failure, NotYet, until};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::sleep;
 
+use crate::access::certificate;
 use crate::backup::{BACKUP_LIMIT, back_up_orders, create_backup_pvc, wait_for_backup_reason};
+use crate::commands::GOING_BACK;
 use crate::doctor::{json_of, plugin};
 use crate::group::{first_with_role, kill_leader, members, wait_for_voters};
 use crate::incidents::wait_until_degraded;
@@ -75,6 +79,76 @@ async fn undo_flush(store: &Store, application: &mut Application) -> TestResult 
     Ok(())
 }
 
+/// The commands of docs/backup.md bring keys back into a store with shards, TLS, a token and a cache. Interrupted
+/// commands leave nothing behind.
+pub(super) async fn some_keys_return(namespace: Namespace) -> TestResult {
+    certificate(&namespace, "orders").await?;
+    let spec = json!({
+        "shards": 2, "cache": {"prefixes": ["cache:"]},
+        "auth": {"mode": "Token", "generateToken": true}, "tls": {"mode": "Server", "secretName": "orders-tls"},
+    });
+    let (_server, store) = archived(&namespace, spec).await?;
+    settle(&store, 2).await?;
+    let terminal = Terminal::open(&store).await?;
+    let redis = async |line: &str| terminal.run(&format!("kvs-client redis {line}")).await;
+    let objects = || namespace.kubectl(["get", "kvsstores,jobs,pvc,secrets", "--output=name"]).succeed();
+    let before = objects().await?;
+    // Waits until the archive has the second shard.
+    terminal.run("kubectl kvs history orders '$(HOME)'").await?;
+    for line in [
+        "SET cart:1 tea",
+        "SET cart:2 tea",
+        "SET cart:3 tea",
+        "HSET bull:mail:1 name send",
+        "SET cart:lock 1 EX 9",
+        "RPUSH queue:mail a b",
+        "DEL queue:mail",
+        "SET cart:1 wrong",
+        "DEL cart:2",
+    ] {
+        redis(line).await?;
+    }
+    let mut commands = Page::read("docs/backup.md")?.take_section(GOING_BACK)?.block_commands();
+    commands.retain(|line| line.contains(" 14:"));
+    let history = terminal.run(&commands.remove(0).replace("14:00", "'5m ago'")).await?;
+    eprintln!("{history}");
+    let time = history.lines().find_map(|line| line.strip_suffix("  written  list, 2 elements"));
+    let time = time.filter(|_| history.contains("  removed\n")).ok_or_else(|| Failure::Unexpected(history.clone()))?;
+    let lines: Vec<_> = commands.iter().map(|line| line.replace("14:02:07.296", &format!("{time} --yes"))).collect();
+
+    for signal in ["INT", "KILL"] {
+        let command = terminal.command(&format!("exec {}", lines[0])).start()?;
+        until("the scratch store has a PVC", READY_LIMIT, async || {
+            let found = objects().await?;
+            if found.contains("data-orders-keys-") { Ok(()) } else { Err(NotYet(found)) }
+        })
+        .await?;
+        terminal.run(&format!("kill -{signal} {}", command.pid().expect("the command runs"))).await?;
+        assert!(command.finish().await.is_err());
+        if signal == "KILL" {
+            terminal
+                .run(r#"kubectl patch $(kubectl get jobs -o name) -p '{"spec":{"ttlSecondsAfterFinished":1}}'"#)
+                .await?;
+        }
+        until(format!("nothing is left after SIG{signal}"), READY_LIMIT, async || {
+            let found = objects().await?;
+            if found == before { Ok(()) } else { Err(NotYet(found)) }
+        })
+        .await?;
+    }
+    assert_eq!(store.get("cart:1").await?, "wrong");
+    assert!(restore(&store, &["--db=1", "--yes"]).fail().await?.stderr.contains("whole store"));
+
+    let run = |number: usize| terminal.command(&lines[number]).limit(RESTORE_LIMIT).succeed();
+    let (carts, ..) = tokio::try_join!(run(0), run(1), run(2))?;
+    eprintln!("{carts}");
+    assert!(carts.contains("not restored: 1 key") && carts.contains("1 to create, 2 to replace") && lines.len() == 3);
+    assert_eq!([store.get("cart:1").await?, store.get("cart:2").await?], ["tea"; 2]);
+    assert!(redis("LLEN restored:queue:mail").await?.contains('2'));
+    assert!(redis("HGET restored:bull:mail:1 name").await?.contains("send"));
+    Ok(())
+}
+
 /// A single server with a generated token gets the data of a backup. The first run is interrupted.
 pub(super) async fn backup_is_restored_in_place(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
@@ -88,6 +162,10 @@ pub(super) async fn backup_is_restored_in_place(namespace: Namespace) -> TestRes
     let identities =
         || namespace.kubectl(["get", "service,secret,pvc", "--output=jsonpath={..metadata.uid}"]).succeed();
     let before = identities().await?;
+
+    let beside = ["orders", "--from=monday", "--key=order", "--as=old:", "--yes"];
+    plugin(&store, "restore", &beside).limit(RESTORE_LIMIT).succeed().await?;
+    assert_eq!(store.get("old:order").await?, "monday");
 
     let plan = restore(&store, &[]).fail().await?.stdout;
     assert!(plan.contains("orders/monday-") && plan.contains("lost: all writes"), "{plan}");

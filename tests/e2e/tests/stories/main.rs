@@ -142,6 +142,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_with_shards_and_a_move", going_back::flush_of_shards_is_undone).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_shards_from_a_volume", going_back::shards_are_restored_from_a_volume)
             .with_limit(PAGE_LIMIT),
+        Test::new("going_back_with_some_keys", going_back::some_keys_return).with_limit(PAGE_LIMIT),
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
         Test::new("the_job_of_the_documents_moves_from_redis", moving::job_follows_redis),

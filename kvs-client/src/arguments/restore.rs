@@ -1,0 +1,74 @@
+//! Defines the flags with which `kvs-client restore` and `kubectl kvs restore` bring some keys back.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser};
+use kvs_objects::archive::Until;
+use kvs_objects::selection::{Pattern, Selection};
+
+use crate::error::Error;
+
+/// Which keys return, and what happens to those that exist.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct KeyFlags {
+    /// Restore this key of the database --db into the running store; can be repeated
+    #[arg(long, value_name = "KEY", env = "KVS_RESTORE_KEY")]
+    key: Vec<OsString>,
+    /// Restore the keys with this prefix; can be repeated. --db NUMBER alone restores all keys of a database
+    #[arg(long, value_name = "PREFIX", env = "KVS_RESTORE_PREFIX", value_parser = prefix())]
+    prefix: Vec<OsString>,
+    /// Put this prefix before each restored key, so that it lies beside the present one
+    #[arg(long = "as", value_name = "PREFIX", env = "KVS_RESTORE_AS", value_parser = prefix())]
+    pub(crate) new_prefix: Option<OsString>,
+    /// Replace the keys that exist; by default they stay
+    #[arg(long, env = "KVS_RESTORE_REPLACE", value_parser = BoolishValueParser::new())]
+    pub(crate) replace: bool,
+}
+
+/// An unset variable of a shell must not select or replace all keys.
+fn prefix() -> impl TypedValueParser<Value = OsString> {
+    OsStringValueParser::new().try_map(|prefix| if prefix.is_empty() { Err("the prefix is empty") } else { Ok(prefix) })
+}
+
+impl KeyFlags {
+    /// Whether any of these flags is given.
+    pub(crate) const fn is_used(&self) -> bool {
+        !self.key.is_empty() || !self.prefix.is_empty() || self.new_prefix.is_some() || self.replace
+    }
+
+    /// The keys to restore. Only the flag `--db` selects a whole database; `KVS_DB` and a URL don't.
+    pub(crate) fn selection(&self, database: u8, has_db_flag: bool) -> Result<Selection, Error> {
+        let pattern = |is_prefix| move |word: &OsString| Pattern { start: word.as_encoded_bytes().into(), is_prefix };
+        let mut patterns =
+            Vec::from_iter(self.key.iter().map(pattern(false)).chain(self.prefix.iter().map(pattern(true))));
+        if patterns.is_empty() && !has_db_flag {
+            return Err(Error::Usage("name the keys to restore with --key KEY, --prefix PREFIX or --db NUMBER".into()));
+        }
+        patterns.extend(patterns.is_empty().then_some(Pattern { start: Vec::new(), is_prefix: true }));
+        Ok(Selection { database, patterns })
+    }
+}
+
+/// The arguments of `kvs-client restore`.
+#[derive(Debug, Args)]
+pub(crate) struct LocalRestoreFlags {
+    /// The directory of a backup or, with --until, of an archive; or a URL such as s3://BUCKET/PATH
+    #[arg(long, value_name = "DIR", env = "KVS_RESTORE_FROM")]
+    pub(crate) from: PathBuf,
+    /// Restore this time from the archive: such as 14:02, '2026-03-01 14:02:30 UTC' or '10m ago'; or before-flush
+    #[arg(long, value_name = "TIME", env = "KVS_RESTORE_UNTIL")]
+    pub(crate) until: Option<Until>,
+    /// With --until, the store, if the archive has several
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_RESTORE_FROM_STORE", requires = "until")]
+    pub(crate) from_store: Option<String>,
+    #[command(flatten)]
+    pub(crate) keys: KeyFlags,
+    /// Don't ask
+    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+    /// Where the old data lies meanwhile; it needs room for the largest shard [default: $TMPDIR, else /tmp]
+    #[arg(long, value_name = "DIR", env = "KVS_RESTORE_SCRATCH_DIR")]
+    pub(crate) scratch_dir: Option<PathBuf>,
+}

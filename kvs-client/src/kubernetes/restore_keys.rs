@@ -1,0 +1,109 @@
+//! `restore --key`, `--prefix` and `--db`: starts a scratch store with the old data, and exports the wanted keys from it.
+//! `transfer::restore` then imports them into the running store.
+//!
+//! Invariants: the scratch store is deleted before the user is asked. If this process is killed, Kubernetes deletes it
+//! later, with the Job that owns it. Values pass only through forwarded ports.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::backups::{Reader, default_image};
+use super::job::{self, Job};
+use super::scratch::{self, Scratch};
+use super::shards;
+use super::source::Data;
+use crate::arguments::{ConnectionFlags, RestoreFlags};
+use crate::cluster::{NOT_CONFIRMED, StoreName};
+use crate::connection::api_server::{Cluster, STORE};
+use crate::connection::security::Security;
+use crate::connection::session::{Session, Target};
+use crate::connection::shards::Router;
+use crate::connection::store::Store;
+use crate::error::Error;
+use crate::interrupt::DeferredSignals;
+use crate::output::{Output, print_info};
+use crate::transfer::export;
+use crate::transfer::import::OldKeys;
+use crate::transfer::restore::KeyRestore;
+
+/// A scratch store outlives `--wait` by at most this time.
+const EXPORT_LIMIT: Duration = Duration::from_secs(3_600);
+
+/// Prints the plan and, if the user agrees, carries it out.
+pub(super) async fn run(
+    cluster: &Cluster,
+    id: &StoreName,
+    connection: &ConnectionFlags,
+    flags: &RestoreFlags,
+    output: Output,
+) -> Result<(), Error> {
+    if flags.in_place || flags.continues || flags.like.is_some() || flags.wait.limit().is_none() {
+        return Err(Error::Usage(
+            "--key, --prefix, --db, --as and --replace restore some keys, and don't go with --in-place, --continue, \
+             --like and --no-wait, which are for a whole store"
+                .into(),
+        ));
+    }
+    let selection = &flags.keys.selection(connection.db.unwrap_or(0), connection.has_db_flag)?;
+    let (store, limit) = (&cluster.get(STORE, &id.name).await?, flags.wait.limit_of_a_step());
+    shards::require_whole(store, id)?;
+    let image = default_image(cluster, store).await?;
+    let data = Data::find(&Reader { cluster, store, image: image.as_str(), limit }, id, flags).await?;
+    let (spec, scratch) = (spec(store, &data, flags), Scratch::new(cluster, id, "keys", data.shards));
+    let open = |name: &str, security| {
+        let store = Store::in_cluster(cluster, name, security);
+        Router::new(Session::new(Target::Store(Box::new(store)), connection.timeout()))
+    };
+    let session = open(&id.name, connection.security.clone());
+    let mut restore = KeyRestore {
+        session,
+        selection,
+        flags: &flags.keys,
+        is_confirmed: flags.yes,
+        declined_code: NOT_CONFIRMED,
+        output,
+    };
+    let size = spec["storage"]["size"].to_string().replace('"', "");
+    let volumes = if data.shards == 1 { "a volume".to_owned() } else { format!("{} volumes", data.shards) };
+    let needs = format!("the store {} with {volumes} of {size}, until the keys are read", scratch.name());
+    restore.begin(&data.description, &needs).await?;
+
+    let (old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
+    let owner = Job::create(cluster, owner(store, scratch.name(), &image, limit + EXPORT_LIMIT)).await?;
+    let mut security = Security::default();
+    security.token_file = connection.security.token_file.clone().filter(|_| spec["auth"]["generateToken"] != true);
+    let export = async {
+        let expired = scratch.wait_until_ready(&data.target, limit).await?;
+        let mut session = open(scratch.name(), security);
+        export::selected(&mut session, selection, old.file()?).await.map(|()| expired)
+    };
+    let exported = scratch.run(spec, Some(&owner), &signals, export).await;
+    if let Err(error) = owner.delete().await {
+        print_info(&format!("Job {} was not deleted: {error}", owner.name));
+    }
+    let (expired, deleted) = exported?;
+    deleted.unwrap_or_else(|error| print_info(&error.to_string()));
+    signals.interruptible(async { Ok(()) }).await?;
+    drop(signals);
+    restore.finish(&old, expired).await
+}
+
+fn spec(store: &Value, data: &Data, flags: &RestoreFlags) -> Value {
+    let mut spec = scratch::spec(store, data.bootstrap.clone(), Some(data.shards).filter(|count| *count > 1));
+    if let Some(fields) = spec.as_object_mut() {
+        // The scratch store must not evict a wanted key.
+        fields.remove("cache");
+    }
+    if let Some(size) = &flags.size {
+        spec["storage"]["size"] = size.as_str().into();
+    }
+    spec
+}
+
+/// A Job that is complete without a pod, and that Kubernetes deletes after `life`.
+fn owner(store: &Value, scratch: &str, image: &Value, life: Duration) -> Value {
+    let mut job = job::manifest(store, &format!("{scratch}-"), "scratch", image, &["/kvs-server", "--version"]);
+    (job["spec"]["completions"], job["spec"]["ttlSecondsAfterFinished"]) = (json!(0), json!(life.as_secs()));
+    job
+}

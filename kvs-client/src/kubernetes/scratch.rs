@@ -1,0 +1,148 @@
+//! `Scratch`: a temporary store with the data of a backup or an archive, for a drill or a restore of some keys.
+//!
+//! Invariants: it is closed to the network. It is deleted with its volumes at the end, also after a failure or Ctrl-C.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::api::ListParams;
+use kvs_objects::archive::time;
+use serde_json::{Value, json};
+
+use super::job::Job;
+use super::target::Target;
+use super::{backups, restore};
+use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::{Cluster, Condition, STORE, selector};
+use crate::error::Error;
+use crate::interrupt::DeferredSignals;
+use crate::output::print_info;
+
+/// How many bytes of the store's name are part of the scratch store's name.
+const NAME_PREFIX_BYTES: usize = 24;
+/// The time limit for the deletion of the scratch store's PVC.
+const CLEAN_UP_LIMIT: Duration = Duration::from_secs(60);
+/// The reasons of `Degraded` that Kubernetes may still resolve, for example by adding a node or by mounting a volume
+/// again. They say nothing about the backup. For `ShardDegraded`, the reason of the shard decides.
+const PASSING_REASONS: [&str; 7] =
+    ["ShardDegraded", "Unschedulable", "ContainerNotStarted", "Stalled", "NodeSilent", "NodeLost", "ApplyFailed"];
+
+pub(super) struct Scratch<'a> {
+    cluster: &'a Cluster,
+    /// The original store.
+    id: &'a StoreName,
+    stores: Vec<String>,
+}
+
+impl<'a> Scratch<'a> {
+    /// Names a scratch store for the store `id`.
+    pub(super) fn new(cluster: &'a Cluster, id: &'a StoreName, purpose: &str, shards: u32) -> Self {
+        let start = id.name.get(..NAME_PREFIX_BYTES).unwrap_or(&id.name).trim_end_matches('-');
+        let name = format!("{start}-{purpose}-{:06x}", (time::now() ^ u64::from(std::process::id()) << 8) & 0xff_ffff);
+        let further = (1..shards).map(|number| format!("{name}-s{number}"));
+        Self { cluster, id, stores: [name.clone()].into_iter().chain(further).collect() }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.stores[0]
+    }
+
+    /// The names of the scratch store and its further shards.
+    pub(super) fn stores(&self) -> &[String] {
+        &self.stores
+    }
+
+    /// Creates the store, runs `work`, and deletes the store. Returns the results of the work and of the deletion.
+    pub(super) async fn run<T>(
+        &self,
+        spec: Value,
+        owner: Option<&Job<'_>>,
+        signals: &DeferredSignals,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<(T, Result<(), Error>), Error> {
+        self.cluster.create_owned(STORE, self.name(), spec, owner.and_then(|job| job.as_owner.clone())).await?;
+        let (result, deleted) = (signals.interruptible(work).await, self.delete(signals).await);
+        if let (Err(_), Err(error)) = (&result, &deleted) {
+            print_info(&error.to_string());
+        }
+        Ok((result?, deleted))
+    }
+
+    /// Waits until all shards serve. Returns the number of keys that their restores have reported as expired.
+    pub(super) async fn wait_until_ready(&self, source: &Target, limit: Duration) -> Result<u64, Error> {
+        let (Self { cluster, stores, .. }, scratch) = (self, self.name());
+        let mut expired = vec![0; stores.len()];
+        let poll = async || {
+            for (name, expired) in stores.iter().zip(&mut expired) {
+                let store = backups::store_if_any(cluster, Some(name)).await?;
+                // The operator may replace the pod that has restored the data.
+                let pods = cluster.pods(&selector(&store, name)).await.unwrap_or_default();
+                *expired = pods.iter().find_map(expired_keys).unwrap_or(*expired);
+                let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
+                if let Some(degraded) = Condition::find(&store, "Degraded").filter(is_final) {
+                    let cause = format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
+                    return Err(ClusterError::WrongState(cause).into());
+                }
+            }
+            let store = cluster.get(STORE, scratch).await?;
+            // Until the shards have purged the copies of an unfinished move, they count some keys twice.
+            let moving = Condition::find(&store, "Progressing").filter(|found| found.reason == "MovingSlots");
+            Ok(moving.map_or_else(|| Condition::ready(&store), |moving| Err(moving.summary())))
+        };
+        cluster.wait_or_give_up(&format!("the scratch store {scratch} is ready"), limit, poll).await?;
+        Ok(expired.iter().sum())
+    }
+
+    /// Deletes the scratch store. Unless the user has interrupted the command, waits until Kubernetes has deleted its PVCs.
+    async fn delete(&self, signals: &DeferredSignals) -> Result<(), Error> {
+        let (Self { cluster, id, stores }, scratch) = (self, self.name());
+        cluster.delete(STORE, scratch).await.map_err(|error| {
+            let next = id.kubectl(&format!("delete kvsstore {scratch}"));
+            ClusterError::WrongState(format!("the scratch store still exists, `{next}` deletes it: {}", error.short()))
+        })?;
+        let poll = async || {
+            for name in stores {
+                let named = ListParams::default().fields(&format!("metadata.name=data-{name}-0"));
+                if !cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?.is_empty() {
+                    return Ok(Err("the scratch store is being deleted".to_owned()));
+                }
+            }
+            Ok(Ok(()))
+        };
+        // Kubernetes completes the deletion even if this wait fails.
+        let _ = signals.interruptible(cluster.wait_or_give_up("the PVC is deleted", CLEAN_UP_LIMIT, poll)).await;
+        Ok(())
+    }
+}
+
+fn expired_keys(pod: &Value) -> Option<u64> {
+    let containers = pod["status"]["initContainerStatuses"].as_array()?.iter();
+    let mut messages = containers.filter_map(|container| container["state"]["terminated"]["message"].as_str());
+    messages.find_map(|message| serde_json::from_str::<Value>(message).ok()?["expiredKeys"].as_u64())
+}
+
+/// The spec of `store`, with one member in each shard, which no client can reach. `store` is null if it does not exist.
+pub(super) fn spec(store: &Value, bootstrap: Value, shards: Option<u32>) -> Value {
+    let mut spec = restore::spec(store, bootstrap);
+    // The certificate lacks the names of the scratch store, so its shards would not start. Only forwarded ports reach
+    // it, and a token takes the place of client certificates.
+    let tls = spec.as_object_mut().and_then(|fields| fields.remove("tls"));
+    if tls.is_some_and(|tls| tls["mode"] == "Mutual") {
+        spec["auth"] = json!({"mode": "Token", "generateToken": true});
+    }
+    spec["replicas"] = 1.into();
+    // With as many shards as the backup has, no slot moves.
+    if let Some(fields) = spec.as_object_mut() {
+        fields.remove("shards");
+        fields.extend(shards.map(|count| ("shards".to_owned(), count.into())));
+    }
+    spec["storage"]["retentionPolicy"] = json!({"whenDeleted": "Delete"});
+    spec["monitoring"] = json!({"podMonitor": "Disabled"});
+    // An empty list of clients would admit the whole namespace.
+    spec["networkPolicy"] =
+        json!({"clients": [{"podSelector": {"matchLabels": {"kvs.aryavarth.io/drill": "client"}}}]});
+    for field in ["service", "update"] {
+        spec[field] = json!({});
+    }
+    spec
+}

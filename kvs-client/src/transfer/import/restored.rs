@@ -1,0 +1,132 @@
+//! `OldKeys`: the exported keys of a restore, which are first compared with the running store, and then imported.
+//!
+//! Invariants: their file has no name, so it ends with the process. After a signal or an error, each key is whole, and
+//! the staging key is removed. Two restores never share a staging key.
+
+use std::fs::File;
+use std::io::Seek as _;
+use std::path::Path;
+
+use kvs_objects::selection::{Pattern, Selection};
+use kvs_protocol::shards::slot_of;
+use kvs_protocol::{Action, Expected, Update, Verb};
+
+use super::file::FileSource;
+use super::queue::{self, Batch};
+use super::storer::Storer;
+use crate::arguments::{FileFormat, ImportFlags};
+use crate::connection::databases;
+use crate::connection::shards::Router;
+use crate::error::{Error, cannot_read, cannot_write};
+use crate::input::Lines;
+use crate::interrupt::DeferredSignals;
+use crate::output::{self, print_info};
+use crate::transfer::progress::Progress;
+
+/// The name of the file in messages.
+const NAME: &str = "the temporary file with the old keys";
+/// The number of keys that a survey describes.
+const MAX_EXAMPLES: usize = 5;
+
+/// Keys in the format of an export.
+pub(crate) struct OldKeys(File);
+
+/// What an import of old keys would do.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) keys: u64,
+    /// How many of their new names exist in the store.
+    pub(crate) existing: u64,
+    /// Whether the new name of any key is in another slot than its old one.
+    pub(crate) changes_slots: bool,
+    /// The new name, the type and the size of the first keys.
+    pub(crate) examples: Vec<(Vec<u8>, &'static str, usize)>,
+    /// The patterns that match no key.
+    pub(crate) unmatched: Vec<Pattern>,
+}
+
+impl OldKeys {
+    pub(crate) fn new(directory: &Path) -> Result<Self, Error> {
+        tempfile::tempfile_in(directory).map(Self).map_err(|error| cannot_write(directory, &error))
+    }
+
+    /// A handle that appends lines.
+    pub(crate) fn file(&self) -> Result<File, Error> {
+        self.0.try_clone().map_err(Error::Runtime)
+    }
+
+    fn source(&self) -> Result<FileSource, Error> {
+        let mut file = self.file()?;
+        file.rewind().map_err(|error| cannot_read(NAME, &error))?;
+        Ok(FileSource::new(Lines::new(file, NAME.to_owned()), Some(FileFormat::Jsonl), None))
+    }
+
+    /// Reads all keys, and looks for each in the store, with `prefix` before it.
+    pub(crate) async fn survey(
+        &self,
+        session: &mut Router,
+        selection: &Selection,
+        prefix: &[u8],
+    ) -> Result<Survey, Error> {
+        let (queue, mut batches) = queue::new(Expected::Anything);
+        let compare = async {
+            let (mut survey, mut elements) = (Survey { unmatched: selection.patterns.clone(), ..Survey::default() }, 0);
+            while let Some(batch) = batches.next().await {
+                let mut names = Vec::new();
+                for (key, kind, size) in completed(batch, &mut elements) {
+                    let name = [prefix, &key].concat();
+                    survey.unmatched.retain(|pattern| !pattern.matches(&key));
+                    survey.changes_slots |= slot_of(&name) != slot_of(&key);
+                    survey.examples.extend((survey.examples.len() < MAX_EXAMPLES).then(|| (name.clone(), kind, size)));
+                    names.push(name);
+                }
+                if !names.is_empty() {
+                    let found = databases::has_keys(session, selection.database, &names).await?;
+                    survey.keys += names.len() as u64;
+                    survey.existing += found.into_iter().map(u64::from).sum::<u64>();
+                }
+            }
+            Ok(survey)
+        };
+        Ok(tokio::try_join!(self.source()?.read(queue), compare)?.1)
+    }
+
+    /// Imports the keys, with `prefix` before each. Also after an error, `counts` has the numbers of keys that were
+    /// stored, and that kept their present values.
+    pub(crate) async fn import(
+        &self,
+        session: &mut Router,
+        prefix: &[u8],
+        replaces: bool,
+        counts: &mut (u64, u64),
+    ) -> Result<(), Error> {
+        let (queue, batches) = queue::new(if replaces { Expected::Anything } else { Expected::Missing });
+        let flags = ImportFlags { if_missing: !replaces, ..ImportFlags::default() };
+        let progress = Progress::new("restored", 0, self.0.metadata().ok().map(|file| file.len()));
+        let mut storer = Storer::new(session, &flags, progress).with_own_staging_keys();
+        let (source, signals) = (self.source()?, DeferredSignals::begin());
+        // A signal ends only the reading, so that no write is in flight when the staging key is removed.
+        let read = async { Ok(signals.interruptible(source.read(queue.with_prefix(prefix))).await) };
+        let result = tokio::try_join!(read, storer.store_all(session, batches));
+        output::clear_redrawn();
+        *counts = (storer.progress.keys.saturating_sub(storer.kept()), storer.kept());
+        if let Err(error) = storer.discard_staged().await {
+            print_info(&format!("a key that ends with .kvs-client-partial may be left, and expires in a day: {error}"));
+        }
+        result?.0.map(|notices| notices.iter().for_each(|notice| print_info(notice)))
+    }
+}
+
+/// The keys that a batch completes, each with its type and size. `elements` counts those of an incomplete collection.
+fn completed(batch: Batch, elements: &mut usize) -> Vec<(Vec<u8>, &'static str, usize)> {
+    let strings = batch.requests.into_iter().filter_map(|request| {
+        let Verb::Update(update) = request.verb else { return None };
+        let Update { key, action: Action::Set { value, .. }, .. } = *update else { return None };
+        Some((key, "string", value.len()))
+    });
+    let collections = batch.parts.into_iter().map(|batched| *batched.part).filter_map(|part| {
+        *elements += part.count_elements();
+        part.is_last.then(|| (part.key, part.kind.name(), std::mem::take(elements)))
+    });
+    collections.chain(strings).collect()
+}

@@ -1,0 +1,76 @@
+//! `restore`: brings some keys back into a running store. It restores all the old data beside the store, exports the
+//! wanted keys from there, and imports them. `kubectl kvs restore` does the first two steps in a scratch store.
+
+mod plan;
+mod scratch;
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use kvs_objects::Location;
+use kvs_objects::archive::Until;
+use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::origin::Wanted;
+use kvs_objects::selection::Selection;
+
+use crate::arguments::LocalRestoreFlags;
+use crate::connection::retry::Retry;
+use crate::connection::shards::Router;
+use crate::error::Error;
+use crate::output::Output;
+use crate::transfer::backup::archived::Resolved;
+use crate::transfer::import::OldKeys;
+
+pub(crate) use plan::KeyRestore;
+use scratch::Scratch;
+
+/// The archiver uploads new changes within this time.
+pub(crate) const CHANGES_WAIT: Duration = Duration::from_secs(15);
+
+/// Runs `kvs-client restore`.
+pub(crate) async fn run(
+    session: Router,
+    selection: &Selection,
+    flags: &LocalRestoreFlags,
+    output: Output,
+) -> Result<(), Error> {
+    let mut restore =
+        KeyRestore { session, selection, flags: &flags.keys, is_confirmed: flags.yes, declined_code: 1, output };
+    let (target, zone) = (Location::parse(&flags.from)?, Zone::local());
+    let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
+    let (description, size) = match flags.until {
+        None => (format!("the backup {target}"), "a copy of the backup".to_owned()),
+        Some(until) => {
+            wait_for_archive(&mut restore, until).await?;
+            let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
+            let point = Resolved::find(&target, until, wanted, &zone)?;
+            source.extend(point.server_flags().into_iter().map(OsString::from));
+            let owner = point.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default();
+            let description = format!("the state of {} (archive{owner} in {target})", point.describe(&zone));
+            (description, format!("a base of {} bytes and the writes since", point.bytes))
+        }
+    };
+    let parent = flags.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
+    restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display())).await?;
+    let old = OldKeys::new(&parent)?;
+    let expired = Scratch::create(&parent)?.export(&source, selection, &old).await?;
+    restore.finish(&old, expired).await
+}
+
+/// Gives the store's archiver the time to upload the mistake, which may be seconds old.
+async fn wait_for_archive(restore: &mut KeyRestore<'_>, until: Until) -> Result<(), Error> {
+    let at = match until {
+        Until::Time(at) | Until::LatestBy(at) | Until::BeforeFlush(Some(at)) => at.min(time::now()),
+        Until::Latest | Until::BeforeFlush(None) => time::now(),
+    };
+    let mut retry = Retry::new(CHANGES_WAIT);
+    while let Some(archive) = restore.archive().await.filter(|it| it.range_ms.is_none_or(|(_, end)| end < at)) {
+        retry.announce("the archive gets the last writes");
+        if !retry.pause().await {
+            let fault = archive.fault(time::now()).or(archive.problem).filter(|_| until == Until::BeforeFlush(None));
+            let refusal = |fault| format!("the archive may lack the last flush ({fault}); name a time instead");
+            return fault.map_or(Ok(()), |fault| Err(Error::Data(refusal(fault))));
+        }
+    }
+    Ok(())
+}

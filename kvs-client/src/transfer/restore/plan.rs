@@ -1,0 +1,166 @@
+//! `KeyRestore`: shows the plan of a restore of some keys, asks, and imports them into the running store.
+//!
+//! Invariants: the store is not changed until all old keys were read and the user has agreed. Success means that each
+//! key or prefix has matched an old key, and that at least one key was stored.
+
+use std::time::Duration;
+
+use kvs_objects::archive::changes::{counted, describe_size};
+use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::selection::{Pattern, Selection};
+use kvs_protocol::archive::Progress;
+use serde_json::json;
+
+use crate::arguments::KeyFlags;
+use crate::connection::databases;
+use crate::connection::shards::{self, Router};
+use crate::error::Error;
+use crate::escape::{self, excerpt};
+use crate::output::{self, Output, print_info};
+use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::import::{OldKeys, Survey};
+
+/// The first restored write follows the time that undoes it by at least this pause.
+const UNDO_MARGIN: Duration = Duration::from_millis(2);
+
+/// A restore of some keys into a running store.
+pub(crate) struct KeyRestore<'a> {
+    pub(crate) session: Router,
+    pub(crate) selection: &'a Selection,
+    pub(crate) flags: &'a KeyFlags,
+    pub(crate) is_confirmed: bool,
+    /// The exit code if the user does not agree.
+    pub(crate) declined_code: u8,
+    pub(crate) output: Output,
+}
+
+impl KeyRestore<'_> {
+    /// Prints the first lines of the plan. Fails if the store refuses this client, before the slow part begins.
+    pub(crate) async fn begin(&mut self, source: &str, scratch: &str) -> Result<(), Error> {
+        let Selection { database, patterns } = self.selection;
+        databases::has_keys(&mut self.session, *database, &[patterns[0].start.clone()]).await?;
+        let (keys, store) = (Vec::from_iter(patterns.iter().map(describe)).join(" and "), self.session.target_name());
+        self.print(&[
+            format!("plan: restore {keys} in database {database} of {store} from {source}"),
+            format!("scratch: {scratch}"),
+        ])
+    }
+
+    /// What the store reports about its archive, if it has one.
+    pub(super) async fn archive(&mut self) -> Option<Progress> {
+        let info = self.session.info(Some("replication")).await.ok()?;
+        serde_json::from_value(info.get("replication", "archive")?.clone()).ok()
+    }
+
+    /// Prints the rest of the plan and, if the user agrees, carries it out. `expired` is the number of keys in all the
+    /// old data that have expired since, as far as it is known.
+    pub(crate) async fn finish(mut self, old: &OldKeys, expired: u64) -> Result<(), Error> {
+        let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
+        let survey = old.survey(&mut self.session, self.selection, prefix).await?;
+        if expired > 0 {
+            self.print(&[format!("expired since, and not restored: {} of the whole store", counted(expired, "key"))])?;
+        }
+        self.check(&survey)?;
+        let can_undo = self.archive().await.is_some_and(|archive| archive.fault(time::now()).is_none());
+        let has_shards = shards::status(&mut self.session).await?.is_some();
+        self.print(&self.lines(&survey, can_undo, has_shards))?;
+        let mut object = json!({"keys": survey.keys, "existing": survey.existing, "done": false});
+        if !self.is_confirmed && !self.output.confirms("Restore these keys?", &object)? {
+            return Err(Error::Reported(self.declined_code));
+        }
+        let undo = if can_undo && self.flags.replace && survey.existing > 0 { self.present().await? } else { None };
+        let mut counts = (0, 0);
+        let result = old.import(&mut self.session, prefix, self.flags.replace, &mut counts).await;
+        let (restored, kept) = counts;
+        let undo_advice = undo.iter().map(|time| format!("; --until {time} has the replaced values"));
+        let notes: String =
+            (kept > 0).then(|| format!("; {}", self.about_kept(kept))).into_iter().chain(undo_advice).collect();
+        if result.is_err() {
+            let done = format!("stopped after {restored} of {}", counted(survey.keys, "key"));
+            print_info(&format!(
+                "{done}; each key is whole, and you can repeat the command with the same exact time{notes}"
+            ));
+        }
+        result?;
+        if restored == 0 {
+            return Err(Error::Condition(format!("nothing was restored{notes}")));
+        }
+        (object["restored"], object["kept"], object["undo"], object["done"]) =
+            (json!(restored), json!(kept), json!(undo), json!(true));
+        self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)
+    }
+
+    /// Refuses a restore that would not give the user what the flags ask for.
+    fn check(&self, survey: &Survey) -> Result<(), Error> {
+        let cause = match survey.unmatched.first() {
+            Some(pattern) if pattern.start.contains(&b'*') => {
+                format!("the old data lacks {}; `*` is not a wildcard, so use --prefix without it", describe(pattern))
+            }
+            Some(pattern) => format!(
+                "database {} of the old data lacks {}; check the name and --db, or name an earlier time; a key that has \
+                 expired since can't be restored",
+                self.selection.database,
+                describe(pattern)
+            ),
+            None if survey.existing == survey.keys && !self.flags.replace => self.about_kept(survey.existing),
+            None => return Ok(()),
+        };
+        Err(Error::Condition(format!("nothing was restored: {cause}")))
+    }
+
+    fn about_kept(&self, count: u64) -> String {
+        let flag = if self.flags.new_prefix.is_some() { "another --as" } else { "--as PREFIX" };
+        let keys = counted(count, "existing key");
+        format!("{keys} stayed unchanged ({flag} restores beside existing keys, and --replace replaces them)")
+    }
+
+    fn lines(
+        &self,
+        Survey { keys, existing, examples, changes_slots, .. }: &Survey,
+        can_undo: bool,
+        has_shards: bool,
+    ) -> Vec<String> {
+        let fate = if self.flags.replace { "to replace" } else { "existing, which stay" };
+        let mut lines = vec![format!("keys: {} to create, {existing} {fate}; no key is removed", keys - existing)];
+        lines.extend(
+            examples
+                .iter()
+                .map(|(key, kind, size)| format!("  {} ({})", excerpt(key), describe_size(kind, *size as u64))),
+        );
+        if let more @ 1.. = keys - examples.len() as u64 {
+            lines.push(format!("  and {more} more"));
+        }
+        lines.extend((self.flags.replace && *existing > 0).then(|| match can_undo {
+            true => "undo: the archive keeps the present values".to_owned(),
+            false => "undo: the store has no current archive; to keep the present values, back up first".to_owned(),
+        }));
+        if has_shards && *changes_slots {
+            lines.push("note: --as puts keys into other slots, so LMOVE and RENAME to their old names fail".to_owned());
+        }
+        lines
+    }
+
+    /// The time of the store, as `--until` takes it.
+    async fn present(&self) -> Result<Option<String>, Error> {
+        let now = StoreEndpoint::new(&self.session).time_ms().await?;
+        tokio::time::sleep(UNDO_MARGIN).await;
+        Ok(now.map(|now| Zone::local().exact(now)))
+    }
+
+    fn print(&self, lines: &[String]) -> Result<(), Error> {
+        if self.output == Output::Json {
+            return Ok(());
+        }
+        // A closed pipe would otherwise end the command with exit code 0.
+        let printed = output::write(&[escape::join(lines).as_bytes(), b"\n"]);
+        printed.map_err(|error| Error::Data(format!("nothing was restored: {error}")))
+    }
+}
+
+fn describe(Pattern { start, is_prefix }: &Pattern) -> String {
+    match (is_prefix, start.is_empty()) {
+        (false, _) => format!("the key '{}'", excerpt(start)),
+        (true, false) => format!("keys with the prefix '{}'", excerpt(start)),
+        (true, true) => "all keys".to_owned(),
+    }
+}

@@ -1,0 +1,124 @@
+//! `Scratch`: a private directory in which `kvs-server` restores and dumps one shard after the other.
+//!
+//! Invariants: no port is opened. The directory is deleted at the end, also after a failure or a signal. If the
+//! process is killed, the next restore deletes it.
+
+use std::ffi::OsString;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use kvs_objects::selection::Selection;
+use serde::Deserialize;
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use crate::error::{Error, cannot_write};
+use crate::interrupt::DeferredSignals;
+use crate::transfer::import::OldKeys;
+
+const SERVER: &str = "kvs-server";
+/// The start of the directory's name.
+const PREFIX: &str = "kvs-client-scratch-";
+/// The file for the server's standard error. It is created once the directory is locked.
+const ERRORS: &str = "errors";
+
+pub(super) struct Scratch {
+    directory: TempDir,
+    _lock: File,
+    /// Dropped last, so that a signal waits for the deletion.
+    signals: DeferredSignals,
+}
+
+/// The result of `kvs-server restore --json`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Restored {
+    empty: bool,
+    expired_keys: u64,
+    shards: Vec<u32>,
+}
+
+impl Scratch {
+    pub(super) fn create(parent: &Path) -> Result<Self, Error> {
+        remove_abandoned(parent);
+        let (signals, failed) = (DeferredSignals::begin(), |error| cannot_write(parent, &error));
+        let directory = tempfile::Builder::new()
+            .prefix(PREFIX)
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(parent)
+            .map_err(failed)?;
+        let lock = File::open(directory.path()).map_err(failed)?;
+        // On a file system without locks, no directory counts as abandoned.
+        let _ = lock.try_lock();
+        Ok(Self { directory, _lock: lock, signals })
+    }
+
+    /// Appends the selected keys of all shards to `old`. `source` has the flags of `kvs-server restore`. Returns the
+    /// number of all keys that have expired since.
+    pub(super) async fn export(self, source: &[OsString], selection: &Selection, old: &OldKeys) -> Result<u64, Error> {
+        let (result, failed) = (self.path("result"), |error| cannot_write(self.directory.path(), &error));
+        let (mut next, mut expired) = (Some(0), 0);
+        while let Some(shard) = next {
+            let mut restore = self.server("restore");
+            restore.args(source).arg("--json").arg(format!("--shard={shard}"));
+            self.run(restore.stdout(File::create(&result).map_err(failed)?)).await?;
+            let restored: Restored =
+                fs::read(&result).and_then(|text| Ok(serde_json::from_slice(&text)?)).map_err(failed)?;
+            if !restored.empty {
+                self.run(self.server("dump").arg(format!("--select={}", json!(selection))).stdout(old.file()?)).await?;
+            }
+            fs::remove_dir_all(self.path("data")).map_err(failed)?;
+            expired += restored.expired_keys;
+            next = restored.shards.into_iter().filter(|other| *other > shard).min();
+        }
+        self.signals.interruptible(async { Ok(expired) }).await
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// A command of the server beside this program, or else of that in `PATH`.
+    fn server(&self, verb: &str) -> Command {
+        let beside = std::env::current_exe().ok().map(|own| own.with_file_name(SERVER)).filter(|path| path.is_file());
+        let mut command = Command::new(beside.unwrap_or_else(|| SERVER.into()));
+        command.args([verb, "--engine=kvs", "--data-dir"]).arg(self.path("data")).stdin(Stdio::null());
+        // Ctrl-C must reach only the client, which cleans up.
+        command.process_group(0);
+        command
+    }
+
+    async fn run(&self, command: &mut Command) -> Result<(), Error> {
+        let errors = self.path(ERRORS);
+        let child = command.stderr(File::create(&errors).map_err(|error| cannot_write(&errors, &error))?).spawn();
+        let mut child = child.map_err(|error| {
+            Error::Data(format!(
+                "cannot run {SERVER}, which reads the old data: {error}; install it beside this program"
+            ))
+        })?;
+        let status = self.signals.interruptible(async { child.wait().await.map_err(Error::Runtime) }).await;
+        if status.is_err() {
+            // It fails only if the server has exited.
+            let _ = child.kill().await;
+        }
+        let (status, said) = (status?, fs::read_to_string(errors).unwrap_or_default());
+        let cause = said.lines().last().map_or_else(
+            || format!("{SERVER} ended with {status}; check the free space of --scratch-dir"),
+            str::to_owned,
+        );
+        if status.success() { Ok(()) } else { Err(Error::Data(format!("nothing was restored: {cause}"))) }
+    }
+}
+
+/// Deletes the directories of restores that were killed, as far as this user may.
+fn remove_abandoned(parent: &Path) {
+    let entries = fs::read_dir(parent).into_iter().flatten().flatten();
+    for path in entries.filter(|it| it.file_name().to_string_lossy().starts_with(PREFIX)).map(|it| it.path()) {
+        if path.join(ERRORS).exists() && File::open(&path).is_ok_and(|directory| directory.try_lock().is_ok()) {
+            let _ = fs::remove_dir_all(path);
+        }
+    }
+}

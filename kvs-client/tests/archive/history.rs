@@ -1,0 +1,215 @@
+//! Compares the history of keys with the record of their client.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+
+use kvs_objects::archive::changes::{Digest, Event, Line, State};
+use kvs_objects::archive::time;
+use kvs_protocol::shards::Moved;
+use kvs_testing::resp::{Client, Reply, error};
+use kvs_testing::sized;
+
+use super::{Scene, moment, ready};
+use crate::support::shards::Shards;
+use crate::support::{Server, free_address, until};
+
+/// Each type, and the command that adds an element or a byte.
+const TYPES: [(&str, &str); 6] = [
+    ("string", "APPEND KEY x"),
+    ("list", "RPUSH KEY NEW"),
+    ("hash", "HSET KEY NEW string"),
+    ("set", "SADD KEY NEW"),
+    ("zset", "ZADD KEY 1 NEW"),
+    ("stream", "XADD KEY * list NEW"),
+];
+
+impl Scene {
+    fn history(&self, flags: &str) -> Vec<Line> {
+        let printed = self.succeed(&format!("kvs-server history --json --from TARGET {flags}"));
+        printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    fn events(&self, flags: &str) -> String {
+        Vec::from_iter(self.history(flags).iter().map(|line| <&str>::from(&line.event))).join(" ")
+    }
+}
+
+fn state(kind: &str, size: u64) -> State {
+    State { kind: kind.to_owned(), size, expires_at_ms: None, value: None }
+}
+
+/// A client that changes one key of each type, which has the name of that type.
+struct Model {
+    random: fastrand::Rng,
+    since: String,
+    /// The size of each key, and its changes with the times between request and response.
+    keys: BTreeMap<&'static str, (u64, Vec<Recorded>)>,
+}
+
+type Recorded = (RangeInclusive<u64>, Event);
+
+impl Model {
+    fn new() -> Self {
+        Self { random: fastrand::Rng::with_seed(7), since: moment(), keys: BTreeMap::new() }
+    }
+
+    /// Sends each command to the first server that does not redirect it.
+    fn write(&mut self, servers: &[SocketAddr]) {
+        let mut clients: Vec<_> = servers.iter().map(|addr| Client::connect(*addr)).collect();
+        for _ in 0..sized(150, 1_000, 3_000) {
+            let (key, command) = self.random.choice(TYPES).unwrap();
+            let (size, changes) = self.keys.entry(key).or_default();
+            *size = if *size > 0 && self.random.u8(..30) == 0 { 0 } else { *size + 1 };
+            let (command, event) = match *size {
+                0 => ("DEL KEY", Event::Removed),
+                1 if changes.is_empty() => (command, Event::Written(state(key, 1))),
+                1 => (command, Event::Created(state(key, 1))),
+                size => (command, Event::Changed(state(key, size))),
+            };
+            // A few such elements fill a page, so the collections get journals.
+            let (line, began) = (command.replace("KEY", key).replace("NEW", &format!("{size:0400}")), time::now());
+            let reply =
+                clients.iter_mut().map(|it| it.run(&line)).find(|it| error(it).and_then(Moved::parse).is_none());
+            assert_eq!(error(&reply.unwrap()), None);
+            changes.push((began..=time::now(), event));
+        }
+    }
+
+    fn check(&self, scene: &Scene) {
+        let until = moment();
+        scene.wait_until_archived();
+        for (key, (_, changes)) in &self.keys {
+            let mut lines = scene.history(&format!("{key} --limit 9999 --since {} --until {until}", self.since));
+            // The archive of a new shard may begin after its first slots have arrived.
+            let gap = lines.iter().position(|line| matches!(line.event, Event::Gap { .. }));
+            let gap = gap.map(|at| (at, lines.remove(at)));
+            assert_eq!(lines.len(), changes.len(), "{key}: {gap:?} {lines:?}");
+            for (number, (line, (times, event))) in lines.iter().zip(changes).enumerate() {
+                let expected = match event.clone() {
+                    Event::Created(it) | Event::Changed(it) if gap.as_ref().is_some_and(|gap| gap.0 == number) => {
+                        Event::Written(it)
+                    }
+                    event => event,
+                };
+                assert!(
+                    line.event == expected && times.contains(&line.at_ms),
+                    "{key}: {line:?} is not {event:?} in {times:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn the_history_of_each_type_equals_the_model_through_failovers() {
+    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
+    let start = |peer: &String| {
+        Server::start_with(&scene.path(peer), &["--replication-members", &peers.join(","), "--replication-self", peer])
+    };
+    let mut members = Vec::from(peers.each_ref().map(start).map(ready));
+    let (_archiver, mut model) = (scene.archive(&members[0], "1d"), Model::new());
+    model.write(&[members[0].addr]);
+    let leads = |member: &Server| member.run(["status", "-o", "json"]).text().contains(r#""role":"leader""#);
+    members.remove(until("a member leads", || members.iter().position(leads))).kill();
+    members[0].succeed("set after the-failover");
+    model.write(&[members[0].addr]);
+    model.check(&scene);
+}
+
+#[test]
+fn the_history_of_each_type_equals_the_model_through_a_move() {
+    let (scene, store) = (Scene::new(None), Shards::new(2));
+    let first = ready(store.first(1).start(0, &scene.path("live-0")));
+    let (_archiver, mut model) = (scene.archive(&first, "1d"), Model::new());
+    model.write(&[first.addr]);
+    first.kill();
+    let _live = store.start_all(scene.here.path(), "live-");
+    scene.wait_until_archived();
+    model.write(&store.clients);
+    model.check(&scene);
+}
+
+#[test]
+fn a_history_names_expiry_eviction_and_flush_and_has_no_values_unasked() {
+    let (scene, peer) = (Scene::new(None), free_address());
+    let fill = |server: &Server, numbers: std::ops::Range<u32>| {
+        let (mut client, value) = (Client::connect(server.addr), "x".repeat(256 << 10));
+        numbers.for_each(|number| drop(client.ask(&["SET", &number.to_string(), &value])));
+    };
+    // Nearly all of `maxDataBytes` is written without a log, which the archiver would have to compress.
+    let single = Server::start(&scene.path("data"));
+    single.succeed("--db 1 set key cached");
+    fill(&single, 0..127);
+    single.kill();
+    let flags = format!(
+        "--replication-members {peer} --replication-self {peer} --cache-databases 1 --cache-max-data-bytes 33554432"
+    );
+    let server = ready(Server::start_with(&scene.path("data"), &Vec::from_iter(flags.split(' '))));
+    let (_archiver, mut client) = (scene.archive(&server, "1d"), Client::connect(server.addr));
+    client.ask(&[&b"SET"[..], b"\xff\"", b"key"]);
+    client.run("SET key secret PX 50");
+    until("the key expires", || (client.run("GET key") == Reply::Nil).then_some(()));
+    ["SET key secret", "SELECT 1"].iter().for_each(|line| drop(client.run(line)));
+    fill(&server, 127..130);
+    until("the key is evicted", || (client.run("GET key") == Reply::Nil).then_some(()));
+    server.succeed("redis FLUSHDB");
+    scene.wait_until_archived();
+    assert_eq!(scene.events("key --db 1"), "gap evicted end");
+    assert_eq!(scene.events("--hex ff22"), "gap written flush removed end");
+    assert_eq!(scene.events("key"), "gap written expired created flush removed end");
+    let text = |flags| scene.succeed(&format!("kvs-server history --from TARGET {flags}"));
+    assert!(!text("key").contains("secret") && text("key --values").contains("created  string, 6 bytes: secret\n"));
+    scene.run("kvs-server history --from data key").assert_fails_naming(2, &["no archive"]);
+    scene.run("kvs-server history --from TARGET key --since 2999-01-01T00:00:00Z").assert_fails_naming(2, &["--since"]);
+}
+
+#[test]
+fn restores_gaps_and_damage_are_lines_of_a_history() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    let write = |server: &Server| {
+        let before = moment();
+        server.succeed("add key 1");
+        scene.wait_until_archived();
+        before
+    };
+    let (first, second, third) = (write(&server), write(&server), write(&server));
+    drop((archiver, server));
+    let since = format!("key --since {first}");
+    assert_eq!(scene.events(&format!("key --since {second} --until {third}")), "written");
+    assert_eq!(scene.events("key --until 2020-01-01T00:00:00Z"), "gap");
+    let has_second = |path: &std::path::PathBuf| {
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(fs::File::open(path).unwrap())).unwrap();
+        text.contains(r#""key":"key","value":"2""#)
+    };
+    let object = scene.objects().into_iter().find(has_second).unwrap();
+    scene.succeed(&format!("kvs-server restore --replace --from TARGET --until {second} --data-dir data"));
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    write(&server);
+    drop(archiver);
+    assert_eq!(scene.events(&since), "written changed changed gap start written end");
+    fs::write(&object, "damaged").unwrap();
+    assert_eq!(scene.events(&since), "written error gap written gap start written end");
+    fs::remove_file(object).unwrap();
+    assert_eq!(scene.events(&since), "written gap written gap start written end");
+}
+
+#[test]
+fn a_long_history_keeps_each_loss_with_the_size_before_it() {
+    let digest = |sizes: &mut dyn Iterator<Item = u64>| {
+        let mut digest = Digest::new(2);
+        let event = |size| if size == 0 { Event::Removed } else { Event::Written(state("list", size)) };
+        sizes.for_each(|size| digest.add(Line { at_ms: size, event: event(size) }));
+        let short = |line: Line| {
+            if let Event::Omitted { lines } = line.event { format!("({lines})") } else { line.at_ms.to_string() }
+        };
+        Vec::from_iter(digest.finish().map(short))
+    };
+    assert_eq!(digest(&mut (1..=500).chain(0..=300).chain(1..=9)).join(" "), "1 (498) 500 0 1 (298) 300 1 (6) 8 9");
+    let flapping = digest(&mut (0..30_000).map(|number| number % 2));
+    assert_eq!((flapping.len(), &flapping[0][..]), (10_001, "(20000)"));
+}

@@ -1,0 +1,158 @@
+//! Restores some keys into a running store.
+
+use std::fs;
+use std::process::Stdio;
+
+use kvs_testing::Running;
+use kvs_testing::resp::{Client, Reply, bulk};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{Scene, WRITES, content, moment};
+use crate::support::shards::Shards;
+use crate::support::{Server, run, until};
+
+/// The fields of a hash that is larger than the queue of an import.
+const FIELDS: i64 = 1_500;
+
+impl Scene {
+    fn restore_command(&self, server: &Server, flags: &str) -> std::process::Command {
+        fs::create_dir_all(self.path("scratch")).unwrap();
+        self.command(&format!("kvs-client --addr {} restore --scratch-dir scratch {flags}", server.addr))
+    }
+
+    #[track_caller]
+    fn restore_keys(&self, server: &Server, flags: &str, code: i32, words: &str) -> String {
+        let outcome = run(&mut self.restore_command(server, flags));
+        let said = format!("{}{}", outcome.text(), outcome.errors);
+        assert!(outcome.code == Some(code) && said.contains(words), "{:?}: {said}", outcome.code);
+        assert_eq!(self.leftovers(), 0);
+        said
+    }
+
+    fn leftovers(&self) -> usize {
+        fs::read_dir(self.path("scratch")).unwrap().count()
+    }
+}
+
+#[test]
+fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothing() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let (_archiver, mut client) = (scene.archive(&server, "1d"), Client::connect(server.addr));
+    let more = ["HSET cart:1 tea 2", "SADD cart:2 tea", "ZADD cart:3 1.5 tea", "SET jobs:count 1"];
+    WRITES.iter().chain(&more).for_each(|line| drop(client.run(line)));
+    server.succeed("--db 1 set cart:1 other");
+    let old = content(&server);
+    client.run("SET lock mine PX 1000");
+    let before = moment();
+    for line in ["DEL jobs events cart:2 session", "RPUSH jobs new", "SET cart:1 wrong", "INCR jobs:count"] {
+        client.run(line);
+    }
+    until("the lock expires", || (client.run("GET lock") == Reply::Nil).then_some(()));
+    let (after, broken) = (moment(), content(&server));
+    let at = |time: &str, flags: &str, code, words| {
+        scene.restore_keys(&server, &format!("--from TARGET --until {time} {flags}"), code, words)
+    };
+
+    at(&before, "--prefix cart: --replace", 1, "1 to create, 2 to replace");
+    at(&before, "--key jobs --yes", 1, "--as PREFIX");
+    at(&after, "--key jobs --key events --replace --yes", 1, "lacks the key 'events'");
+    at(&before, "--prefix cart:* --yes", 1, "not a wildcard");
+    at(&before, "--prefix= --replace --yes", 2, "empty");
+    at(&before, "--replace --yes", 2, "--key");
+    at(&before, "--key lock --yes", 1, "expired since, and not restored: 1 key");
+    at("2020-01-01T00:00:00Z", "--key jobs --yes", 7, "the nearest time");
+    scene.restore_keys(&server, "--from nowhere --key jobs --yes", 7, "nothing was restored");
+    assert_eq!(run(scene.restore_command(&server, "--from TARGET --replace --yes").env("KVS_DB", "0")).code, Some(2));
+    assert_eq!(content(&server), broken);
+
+    at(&before, "--key jobs --as old: --yes", 0, "old:jobs (list, 2 elements)\nrestored 1 key\n");
+    assert_eq!(client.run("LPOP old:jobs"), bulk("b"));
+    at(&before, "--key jobs --as old: --yes", 1, "another --as");
+    assert_eq!(["LPOP old:jobs", "GET jobs:count"].map(|line| client.run(line)), [bulk("c"), bulk("2")]);
+    at(&before, "--prefix cart: --key cart:2 --yes", 0, "restored 1 key; 2 existing keys stayed");
+    let said = at(&before, "--db 0 --replace --yes", 0, "restored 8 keys");
+    assert_eq!(content(&server), old);
+    at(
+        said.split("--until ").nth(1).unwrap().split(' ').next().unwrap(),
+        "--key cart:1 --replace --yes",
+        0,
+        "restored",
+    );
+    assert_eq!(client.run("GET cart:1"), bulk("wrong"));
+    server.succeed("--db 1 redis FLUSHDB");
+    at("before-flush", "--db 1 --yes", 0, "restored 1 key");
+    server.run(["--db", "1", "get", "cart:1"]).assert_prints("other\n");
+}
+
+#[test]
+fn keys_return_to_their_shards() {
+    let scene = Scene::new(None);
+    let live = Shards::new(2).start_all(scene.here.path(), "live-");
+    let _archiver = scene.archive(&live[0], "1d");
+    // The slots of these keys are 3300 and 15495.
+    let each = |line: &str| ["b", "a"].map(|key| live[0].succeed(&line.replace("KEY", key)));
+    each("redis RPUSH KEY job");
+    let (before, old) = (moment(), content(&live[0]));
+    scene.succeed(&format!("kvs-client --addr {} backup monday", live[0].addr));
+    for source in [&format!("TARGET --until {before}"), "monday"] {
+        each("redis DEL KEY");
+        scene.restore_keys(&live[1], &format!("--from {source} --key a --key b --yes"), 0, "restored 2 keys");
+        assert_eq!(content(&live[0]), old);
+    }
+    scene.restore_keys(&live[0], "--from monday --key a --as old: --yes", 0, "other slots");
+    assert!(!scene.restore_keys(&live[0], "--from monday --key a --as {a} --yes", 0, "{a}a").contains("other slots"));
+}
+
+#[test]
+fn a_key_stays_whole_through_interruptions_an_eviction_and_a_second_user() {
+    let scene = Scene::new(None);
+    let server = Server::start(&scene.path("data"));
+    let mut client = Client::connect(server.addr);
+    let fill = "for n = ARGV[1], ARGV[1] + 99 do redis.call('HSET', 'big', n, string.rep('x', 8000)) end";
+    (0..FIELDS).step_by(100).for_each(|first| drop(client.ask(&["EVAL", fill, "0", &first.to_string()])));
+    scene.succeed(&format!("kvs-client --addr {} backup monday", server.addr));
+    let start = || {
+        let mut command = scene.restore_command(&server, "--from monday --key big --replace --yes");
+        Running(command.stdout(Stdio::null()).spawn().unwrap())
+    };
+    // Each step: whether the import has begun, and the signal. Without one, the incomplete copy is removed.
+    for (is_importing, signal) in
+        [(false, Some(Signal::INT)), (false, Some(Signal::KILL)), (true, Some(Signal::TERM)), (true, None)]
+    {
+        client.run("SET big present");
+        let mut restore = start();
+        let pid = Pid::from_child(&restore.0);
+        let has_data =
+            || fs::read_dir(scene.path("scratch")).unwrap().any(|it| it.unwrap().path().join("data").exists());
+        until("the step has begun", || {
+            let has_begun = if is_importing { client.run("DBSIZE") == Reply::Number(2) } else { has_data() };
+            (has_begun || restore.0.try_wait().unwrap().is_some()).then_some(())
+        });
+        let evict = "for _, key in ipairs(redis.call('KEYS', 'big.*')) do \
+                     if redis.call('HLEN', key) < tonumber(ARGV[1]) then redis.call('DEL', key) end end";
+        match signal.filter(|_| restore.0.try_wait().unwrap().is_none()) {
+            Some(signal) => kill_process(pid, signal).unwrap(),
+            None => drop(client.ask(&["EVAL", evict, "0", &FIELDS.to_string()])),
+        }
+        let status = restore.0.wait().unwrap();
+        let is_restored = client.run("HLEN big") == Reply::Number(FIELDS);
+        assert!(is_restored || !status.success() && client.run("GET big") == bulk("present"), "{signal:?}: {status}");
+        assert_eq!(client.run("DBSIZE"), Reply::Number(1), "{signal:?}");
+        assert!(scene.leftovers() == 0 || signal == Some(Signal::KILL), "{signal:?}");
+    }
+    assert_eq!([start(), start()].map(|mut restore| restore.0.wait().unwrap().code()), [Some(0); 2]);
+    assert_eq!(["HLEN big", "DBSIZE"].map(|line| client.run(line)), [FIELDS, 1].map(Reply::Number));
+}
+
+#[test]
+fn an_export_and_a_dump_name_the_functions_that_they_lack() {
+    let scene = Scene::new(None);
+    let server = Server::start(&scene.path("data"));
+    assert!(!server.succeed("export").contains("functions"));
+    let library = "#!lua name=billing\nredis.register_function('one', function() return 1 end)";
+    assert_eq!(Client::connect(server.addr).ask(&["FUNCTION", "LOAD", library]), bulk("billing"));
+    assert!(server.succeed("export").contains("were not exported: billing;"));
+    server.kill();
+    scene.run("kvs-server dump --data-dir data").assert_notes("", "not in the dump: billing;");
+}
