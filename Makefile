@@ -49,7 +49,7 @@ bench-queue: ## counts the jobs that BullMQ and Celery lose while leaders are ki
 	@scripts/bench-queue $(JOBS)
 soak: ## runs four queue libraries through dead workers and leaders, full volumes, a cache and backups, for up to 30 minutes; needs root
 	@scripts/soak $(DAYS)
-bench-archive: ## measures what an archive costs, and how fast its log is replayed
+bench-archive: ## measures what an archive costs, and how fast its log is replayed and searched
 	@scripts/bench-archive
 bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
 	@scripts/bench-metrics $(FLAGS)
