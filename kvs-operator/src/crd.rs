@@ -124,8 +124,6 @@ pub use values_schema::store_values_schema;
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
         "metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name"
     ),
-    validation = storage::size_rule(),
-    validation = storage::class_rule(),
     validation = shards::name_rule(),
     validation = shards::shard_rule(),
     validation = shards::removal_rule(),

@@ -89,21 +89,6 @@ fn empty_values_and_numbers_mean_what_they_mean_in_kubernetes() {
 }
 
 #[test]
-fn size_and_class_may_change_to_what_the_volumes_have() {
-    let is_accepted = |before: &str, after: &str| {
-        let store = |storage: &str| store_with(&format!("{{storage: {{{storage}}}}}"));
-        let mut old = store(before);
-        let status = json!({"storage": {"requested": "4Gi", "capacity": "1Gi", "storageClassName": "fast"}});
-        old.status = serde_json::from_value(status).unwrap();
-        store(after).validate_cel_update(&old).is_ok()
-    };
-    assert!(is_accepted("size: 4Gi", "size: 2Gi") && is_accepted("size: 4Gi", "size: 1024Mi"));
-    assert!(!is_accepted("size: 4Gi", "size: 1023Mi"));
-    assert!(is_accepted("", "storageClassName: fast") && is_accepted("storageClassName: fast", ""));
-    assert!(!is_accepted("", "storageClassName: slow"));
-}
-
-#[test]
 fn a_moved_store_keeps_its_identity_and_looks_its_members_up_in_its_own_namespace() {
     let command = |spec: &str| pod(&store_with(spec))["containers"][0]["command"].to_string();
     let moved = "{replicas: 3, storage: {movedFromNamespace: old}}";

@@ -1,17 +1,17 @@
 //! Defines `spec.storage`, which configures the volume of each member. The doc comments become descriptions in the CRD.
 
-use kube::core::Rule;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::values::{self, cel_is_quantity, cel_quantity};
+use super::values;
+use crate::quantity::Amount;
 
 /// Storage of each member.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
     /// Size of the volume, for example 1Gi. A larger value expands the PVC, if its storage class allows volume
-    /// expansion. You can lower the value down to status.storage.capacity.
+    /// expansion. A smaller value takes effect with kubectl kvs replace-volumes.
     #[serde(default = "default_size", deserialize_with = "values::quantity")]
     #[schemars(schema_with = "size_schema")]
     pub size: String,
@@ -23,7 +23,7 @@ pub struct Storage {
     pub grow_up_to: Option<String>,
 
     /// Storage class of the PVC. Defaults to the default storage class of the cluster. As in a PVC, an empty name
-    /// selects volumes without a class.
+    /// selects volumes without a class. A change takes effect with kubectl kvs replace-volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
@@ -51,31 +51,11 @@ impl Default for Storage {
     }
 }
 
-/// The rule for a change of `size`. It is a rule of the whole KvsStore, because it reads the status.
-pub(super) fn size_rule() -> Rule {
-    let (size, is_valid) = (cel_quantity("self.spec.storage.size"), cel_is_quantity("self.spec.storage.size"));
-    let rule = format!(
-        "!{is_valid} || {size}.compareTo({}) >= 0 || {} && {size}.compareTo(quantity(oldSelf.status.storage.capacity)) >= 0",
-        cel_quantity("oldSelf.spec.storage.size"),
-        cel_has_status("capacity")
-    );
-    Rule::new(rule).field_path(".spec.storage.size").message(
-        "storage.size can only grow, because a volume can't shrink; to take back a growth, set at least status.storage.capacity",
-    )
-}
-
-/// The rule for a change of `storageClassName`: a user may name the class in use, or leave it out again.
-pub(super) fn class_rule() -> Rule {
-    let (new, old) = ("self.spec.storage.storageClassName", "oldSelf.spec.storage.storageClassName");
-    let is_same = format!("has({new}) == has({old}) && (!has({new}) || {new} == {old})");
-    let is_in_use = format!("(!has({new}) || {new} == oldSelf.status.storage.storageClassName)");
-    Rule::new(format!("{is_same} || {} && {is_in_use}", cel_has_status("storageClassName")))
-        .field_path(".spec.storage.storageClassName")
-        .message("storage.storageClassName is immutable; set it when you create the store, or name the class in use")
-}
-
-fn cel_has_status(field: &str) -> String {
-    format!("has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.{field})")
+impl Storage {
+    /// Whether a volume of this size is larger than both `size` and `growUpTo`.
+    pub(crate) fn is_exceeded_by(&self, size: &str) -> bool {
+        self.grow_up_to.iter().chain([&self.size]).all(|limit| Amount::parse(size).ok() > Amount::parse(limit).ok())
+    }
 }
 
 fn size_schema(_generator: &mut SchemaGenerator) -> Schema {

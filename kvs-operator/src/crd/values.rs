@@ -22,12 +22,12 @@ pub(super) fn optional_name<'a, D: Deserializer<'a>>(deserializer: D) -> Result<
 
 /// The CEL expression for the quantity in `field`, which is a number or a string. `quantity(string(field))` would
 /// exceed the cost limit of a rule, because the API server can't estimate the length of a converted string.
-pub(super) fn cel_quantity(field: &str) -> String {
+fn cel_quantity(field: &str) -> String {
     format!("({field} == string({field}) ? quantity({field}) : quantity('0').add({field}))")
 }
 
 /// The CEL expression that is true if [`cel_quantity`] can read `field`.
-pub(super) fn cel_is_quantity(field: &str) -> String {
+fn cel_is_quantity(field: &str) -> String {
     format!("({field} != string({field}) || isQuantity({field}))")
 }
 

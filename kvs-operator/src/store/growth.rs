@@ -3,13 +3,15 @@
 //! Invariants:
 //! * The next size follows from the size that a server has measured, not from its PVC. A measurement from before the
 //!   last growth, or a file system that has not grown yet, therefore causes no second growth.
-//! * All members get the same size, because they hold the same data.
+//! * All members get the same size, because they hold the same data. A volume above the limit does not count,
+//!   because it would enlarge the smaller volumes that replace it.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kvs_protocol::status::Volume;
 
 use super::validate::ValidStore;
-use crate::quantity::Amount;
+use crate::crd::Storage;
+use crate::quantity::{Amount, capacity};
 
 /// A volume grows when less than this part of it is free: a fifth.
 const FREE_PART: u64 = 5;
@@ -40,12 +42,19 @@ pub(super) fn next_size(
     let storage = &mut store.spec.storage;
     let Some(limit) = storage.grow_up_to.clone() else { return store };
     let amount = |size: &String| Amount::parse(size).ok();
-    let grown = claims.iter().filter_map(requested).chain(wanted_bytes.map(rounded_up)).max_by_key(amount);
+    let staying = claims.iter().filter(|claim| !is_too_large(storage, claim));
+    let grown = staying.filter_map(requested).chain(wanted_bytes.map(rounded_up)).max_by_key(amount);
     let allowed = grown.map(|size| std::cmp::min_by_key(size, limit, amount));
     if let Some(size) = allowed.filter(|size| amount(size) > amount(&storage.size)) {
         storage.size = size;
     }
     store
+}
+
+/// Whether a PVC has asked for more than the spec allows, and is not still waiting for that growth.
+pub(super) fn is_too_large(storage: &Storage, claim: &PersistentVolumeClaim) -> bool {
+    requested(claim).is_some_and(|size| storage.is_exceeded_by(&size))
+        && capacity(claim).is_none_or(|size| storage.is_exceeded_by(&size.0))
 }
 
 fn requested(claim: &PersistentVolumeClaim) -> Option<String> {
@@ -95,6 +104,11 @@ mod tests {
     #[test]
     fn a_replaced_volume_gets_the_size_of_the_others() {
         assert_eq!(size(&json!({"size": "10Gi", "growUpTo": "100Gi"}), &["23Gi", "10Gi"], 1.0, 9.8), "23Gi");
+    }
+
+    #[test]
+    fn a_volume_above_the_limit_does_not_enlarge_its_replacement() {
+        assert_eq!(size(&json!({"size": "10Gi", "growUpTo": "20Gi"}), &["23Gi", "10Gi"], 1.0, 9.8), "10Gi");
     }
 
     #[test]

@@ -11,7 +11,7 @@
 //!   starting without data.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodSpec};
 use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 
@@ -57,8 +57,11 @@ pub(super) fn has_overlong_addresses(store: &ValidStore) -> bool {
 
 /// The number of members that `MEMBERS_FLAG` lists in a StatefulSet's pod template; `None` if the flag is absent.
 fn listed(set: &StatefulSetSpec) -> Option<u8> {
-    let list = member_list(set.template.spec.as_ref()?)?;
-    u8::try_from(list.split(',').count()).ok()
+    listed_in(set.template.spec.as_ref()?)
+}
+
+fn listed_in(pod: &PodSpec) -> Option<u8> {
+    u8::try_from(member_list(pod)?.split(',').count()).ok()
 }
 
 /// Sets the numbers of pods and group members for the next step towards `spec.replicas`.
@@ -67,7 +70,9 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let set = observed.stateful_set.as_ref();
     let live = set.and_then(|set| set.spec.as_ref());
     let first_claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim(&store.name, 0));
-    let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods));
+    // While volumes are replaced, the StatefulSet and the first PVC can both be missing.
+    let orphaned = observed.orphans().filter_map(|pod| listed_in(pod.spec.as_ref()?)).max();
+    let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods)).or(orphaned);
     // While a rollout is paused, new pods get the old template, so the member list must not change.
     let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let (members, group) = match (live, live.and_then(listed), noted) {
@@ -86,8 +91,9 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
         _ => (store.members, store.group),
     };
-    let is_founded =
-        observed.reports.group.is_some() || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED));
+    let is_founded = observed.reports.group.is_some()
+        || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED))
+        || orphaned.is_some() && observed.claims.iter().any(|claim| claim.annotations().contains_key(names::FOUNDED));
     ValidStore { members, group, is_founded, ..store }
 }
 
@@ -101,4 +107,21 @@ pub fn former_claims<'a>(store: &str, observed: &'a Observed) -> impl Iterator<I
     let has_group = observed.stateful_set.as_ref().and_then(|set| listed(set.spec.as_ref()?)).is_some();
     let first = names::claim(store, 0);
     observed.claims.iter().filter(move |claim| !has_group && claim.name_any() != first)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::store::fixture::World;
+
+    #[test]
+    fn a_group_stays_founded_without_its_stateful_set_its_first_pvc_and_a_leader() {
+        let World { valid, mut observed, .. } = World::new(&["new"; 3], None);
+        let claim = json!({"metadata": {"name": "data-orders-1", "annotations": {names::FOUNDED: "true"}}});
+        (observed.stateful_set, observed.claims) = (None, vec![serde_json::from_value(claim).unwrap()]);
+        let next = next_members(valid, &observed);
+        assert_eq!((next.members, next.group, next.is_founded), (3, Some(3), true));
+    }
 }

@@ -56,6 +56,12 @@ impl Observed {
         members_secret::name(store, self.template(), &self.pods)
     }
 
+    /// The pods that keep running after their StatefulSet was deleted.
+    pub(super) fn orphans(&self) -> impl Iterator<Item = &Pod> {
+        let is_left = |pod: &&Pod| pod.owner_references().is_empty() && pod.metadata.deletion_timestamp.is_none();
+        self.pods.iter().filter(|_| self.stateful_set.is_none()).filter(is_left)
+    }
+
     /// The pod spec of the live StatefulSet.
     pub(super) fn template(&self) -> Option<&PodSpec> {
         self.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()

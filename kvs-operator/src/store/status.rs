@@ -134,7 +134,7 @@ fn conditions<'a>(
         .pods
         .iter()
         .filter(|pod| !has_restored_shard(store, own, pod))
-        .filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
+        .filter_map(|pod| Some(volumes::with_advice(explain(pod, claim_of(pod, &own.claims))?, pod, own)));
     // Report a failing pod in preference to a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
     let accepted = accepted(validation, outcome);

@@ -134,6 +134,24 @@ pub(super) fn replaceable(claim: &PersistentVolumeClaim, observed: &Observed) ->
     (serving * 2 > group.voters().count()).then_some(Problem { message, ..problem })
 }
 
+/// Adds the remedy for a lost node to the problem of a pod that has a volume but no node, if the others have the data.
+pub(super) fn with_advice(mut problem: Problem, pod: &Pod, observed: &Observed) -> Problem {
+    let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
+    let claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim_of_member(&name));
+    if problem.reason == "Unschedulable"
+        && observed.reports.group.is_some()
+        && claim.and_then(capacity).is_some()
+        && let Some((store, ordinal)) = name.rsplit_once('-')
+    {
+        problem.message = format!(
+            "{}; if the node or zone of its volume is lost, run kubectl kvs replace-volumes {store} --namespace {namespace} \
+             --member {ordinal}",
+            problem.message.trim_end_matches('.')
+        );
+    }
+    problem
+}
+
 /// The pod of the member that a PVC belongs to.
 fn pod_of<'a>(claim: &PersistentVolumeClaim, pods: &'a [Pod]) -> Option<&'a Pod> {
     pods.iter().find(|pod| names::claim_of_member(&pod.name_any()) == claim.name_any())

@@ -13,27 +13,27 @@
 - {title: a larger volume, before: {storage: {size: 1Gi}}, spec: {storage: {size: 2Gi}}, accept: true}
 - {title: the same size in another notation, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1024Mi}}, accept: true}
 - {title: the same size as a number, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1073741824}}, accept: true}
-- {title: a smaller number, before: {storage: {size: 1073741824}}, spec: {storage: {size: 1000000000}}, reject: storage.size can only grow}
+- {title: a smaller number, before: {storage: {size: 1073741824}}, spec: {storage: {size: 1000000000}}, accept: true}
 - title: a smaller volume
   before: {storage: {size: 2Gi}}
   spec: {storage: {size: 1Gi}}
-  reject: storage.size can only grow, because a volume can't shrink
+  accept: true
 - title: a volume smaller than the default
   before: {}
   spec: {storage: {size: 512Mi}}
-  reject: storage.size can only grow, because a volume can't shrink
+  accept: true
 - title: another class
   before: {storage: {storageClassName: fast}}
   spec: {storage: {storageClassName: slow}}
-  reject: storage.storageClassName is immutable; set it when you create the store
+  accept: true
 - title: a storage class is added
   before: {}
   spec: {storage: {storageClassName: fast}}
-  reject: storage.storageClassName is immutable; set it when you create the store
+  accept: true
 - title: the storage class is removed
   before: {storage: {storageClassName: fast}}
   spec: {}
-  reject: storage.storageClassName is immutable; set it when you create the store
+  accept: true
 - {title: another retention, before: {}, spec: {storage: {retentionPolicy: {whenDeleted: Delete}}}, accept: true}
 - {title: more replicas, before: {}, spec: {replicas: 3}, accept: true}
 - {title: fewer replicas, before: {replicas: 5}, spec: {}, accept: true}

@@ -6,8 +6,10 @@
 //!   the store gets the operator's defaults.
 //! * The operator detects such a restart by a change in the StatefulSet's annotation [`names::TEMPLATE_HASH`].
 //! * A StatefulSet created by operator version 0.1.0 lacks that annotation, and keeps its image at the first apply.
+//! * A StatefulSet that is recreated for running pods gets their image, so that new volumes cause no upgrade.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PodSpec;
 
 use super::config_hash;
 use super::placement::Placement;
@@ -39,6 +41,9 @@ pub(super) fn choose(
     let applied = live.and_then(hash);
     let has_pods = live.and_then(|live| live.spec.as_ref()).is_some_and(|spec| spec.replicas != Some(0));
     let running = image_to_keep(store, observed).map_or_else(|| store.clone(), |image| store.with_image(image));
+    if live.is_none() {
+        return build(&running, Placement::Current);
+    }
     let placements = [Placement::EvenSpread, Placement::Current].into_iter().filter(|_| has_pods);
     let mut unchanged = placements.map(|placement| build(&running, placement));
     unchanged.find(|set| applied.is_none() || hash(set) == applied).unwrap_or_else(|| build(store, Placement::Current))
@@ -47,18 +52,21 @@ pub(super) fn choose(
 /// The server image in the pod template of a StatefulSet.
 #[must_use]
 pub fn server_image(set: &StatefulSet) -> Option<&str> {
-    let containers = &set.spec.as_ref()?.template.spec.as_ref()?.containers;
-    containers.iter().find(|container| container.name == SERVER_CONTAINER)?.image.as_deref()
+    image_of(set.spec.as_ref()?.template.spec.as_ref()?)
+}
+
+fn image_of(pod: &PodSpec) -> Option<&str> {
+    pod.containers.iter().find(|container| container.name == SERVER_CONTAINER)?.image.as_deref()
 }
 
 /// The image of the existing pods; `None` if `spec.image` is set, or if a node can't pull the image.
 fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a str> {
-    let live = observed.stateful_set.as_ref()?;
+    let pod = observed.template().or_else(|| observed.orphans().next()?.spec.as_ref())?;
     let is_missing = observed
         .pods
         .iter()
         .any(|pod| explain(pod, None).and_then(|problem| problem.pod_failure) == Some(PodFailure::ImagePull));
-    if store.spec.image.is_some() || is_missing { None } else { server_image(live) }
+    if store.spec.image.is_some() || is_missing { None } else { image_of(pod) }
 }
 
 /// Hashes every value whose change restarts the pods. `spec.image` is included, so that removing that field from the
@@ -70,4 +78,19 @@ fn template_hash(store: &ValidStore, set: &StatefulSet, live: Option<&StatefulSe
         .and_then(|annotations| annotations.get(RESTARTED_AT));
     let parts = serde_json::to_string(&(template, restarted_at, &store.spec.image));
     config_hash::of_text(&parts.expect("a Kubernetes object always has a JSON form"))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::store::build::build;
+    use crate::store::fixture::World;
+
+    #[test]
+    fn a_recreated_stateful_set_keeps_the_image_of_its_pods() {
+        let World { valid, mut observed, .. } = World::new(&["new"], Some(0));
+        observed.stateful_set = None;
+        observed.pods[0].spec.as_mut().unwrap().containers[0].image = Some("kvs-server:0.5.0".into());
+        let set = build(&valid, &observed).pop().unwrap().body;
+        assert_eq!(set["spec"]["template"]["spec"]["containers"][0]["image"], "kvs-server:0.5.0");
+    }
 }

@@ -166,10 +166,12 @@ impl Owner<'_> {
     }
 
     /// The spec of a shard: that of the store, with references to the Secrets that only the store creates. Its volumes
-    /// have at least `least_size`, because they can't shrink.
+    /// have at least `least_size`, unless the store's spec asks for smaller ones.
     fn spec(&self, number: i32, bootstrap: Option<Bootstrap>, least_size: &str) -> KvsStoreSpec {
         let Self { store, valid, plan, secret, .. } = self;
-        let size = max_by_key(least_size, store.spec.storage.size.as_str(), |size| Amount::parse(size).ok());
+        let storage = &store.spec.storage;
+        let least_size = if storage.is_exceeded_by(least_size) { &storage.size } else { least_size };
+        let size = max_by_key(least_size, storage.size.as_str(), |size| Amount::parse(size).ok());
         let auth = |auth: &Auth| Auth {
             mode: auth.mode,
             token_secret_ref: valid.token_secret.clone(),

@@ -71,7 +71,10 @@ impl<'a> Facts<'a> {
         let fault = self.needed().find_map(degraded).or(fault);
         let not_resized =
             self.reported(ConditionType::StorageResized, &["GrowthRefused", "FileSystemResizePending", "Growing"]);
-        let warning = self.reported(ConditionType::ConfigurationWarning, &["MajorityOnOneNode", "MajorityInOneZone"]);
+        let warning = self.reported(
+            ConditionType::ConfigurationWarning,
+            &["VolumesDiffer", "MajorityOnOneNode", "MajorityInOneZone"],
+        );
         Summary {
             not_resized: not_resized.map(|(reason, message)| ConditionValue::no(reason, message)),
             warning: warning.map(|(reason, message)| ConditionValue::yes(reason, message)),

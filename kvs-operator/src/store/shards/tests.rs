@@ -172,6 +172,8 @@ fn a_new_shard_starts_with_the_grown_size_and_keeps_it() {
     assert_eq!(world.writes(true), [Value::Null]);
     world.store.spec.storage.size = "30Gi".into();
     assert_eq!(world.writes(true), [json!({"storage": {"size": "30Gi"}})]);
+    (world.store.spec.storage.size, world.store.spec.storage.grow_up_to) = ("2Gi".into(), None);
+    assert_eq!(world.writes(true), [json!({"storage": {"size": "2Gi", "growUpTo": null}})]);
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
 //! module is pure.
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 
 use crate::crd::{PodMonitorMode, ServiceType, Spread};
 use crate::names;
 use crate::runtime::condition::ConditionValue;
 use crate::store::apply::NameConflict;
+use crate::store::growth::is_too_large;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
@@ -19,6 +20,7 @@ pub(super) fn find(
     is_crd_outdated: bool,
 ) -> ConditionValue {
     let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
+    warnings.extend(other_volumes(store, &observed.claims));
     warnings.extend(shared_majority(store, &observed.pods));
     warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));
     warnings.extend(of_secrets(store, observed));
@@ -70,6 +72,24 @@ fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
     })
 }
 
+/// Warns if a PVC has another class than the spec names, or is larger than the spec allows.
+fn other_volumes(store: &ValidStore, claims: &[PersistentVolumeClaim]) -> Option<(&'static str, String)> {
+    let ValidStore { name, namespace, spec, .. } = store;
+    let class = &spec.storage.storage_class_name;
+    let differs = |claim: &&PersistentVolumeClaim| {
+        is_too_large(&spec.storage, claim)
+            || class.is_some() && claim.spec.as_ref().is_some_and(|own| own.storage_class_name != *class)
+    };
+    let claims: Vec<String> = claims.iter().filter(differs).map(ResourceExt::name_any).collect();
+    let first = if spec.replicas < 3 { "set spec.replicas to 3 and then " } else { "" };
+    let text = format!(
+        "spec.storage asks for another class or a smaller size than that of PVC {}; correct the spec, or {first}run kubectl \
+         kvs replace-volumes {name} --namespace {namespace}",
+        claims.join(", ")
+    );
+    (!claims.is_empty() && store.is_running()).then_some(("VolumesDiffer", text))
+}
+
 /// Warns if the loss of one node or one zone would stop a store with several members.
 fn shared_majority(store: &ValidStore, pods: &[Pod]) -> Option<(&'static str, String)> {
     if store.members == 1 || store.spec.scheduling.spread == Spread::Disabled {
@@ -80,7 +100,7 @@ fn shared_majority(store: &ValidStore, pods: &[Pod]) -> Option<(&'static str, St
             let there: Vec<String> = pods.iter().filter(|pod| place_of(pod) == Some(place)).map(ResourceExt::name_any).collect();
             let text = format!(
                 "{kind} {place} holds a majority of the members ({}), so the store stops if that {kind} fails; when another \
-                 {kind} has room, move a member by deleting its PVC and then its pod",
+                 {kind} has room, move a member with kubectl kvs replace-volumes --member",
                 there.join(", ")
             );
             (there.len() * 2 > usize::from(store.members)).then_some((reason, text))
