@@ -29,7 +29,7 @@ pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
     ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags,
-    RepairFlags, ReportFlags, RestoreFlags, TargetFlags,
+    RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
 pub(crate) use restore::{KeyFlags, LocalRestoreFlags};

@@ -19,6 +19,7 @@ mod logs;
 mod nodes;
 mod recover;
 mod repair;
+mod replace_volumes;
 mod report;
 mod restore;
 mod restore_keys;
@@ -61,6 +62,7 @@ pub(crate) async fn run(
             in_place::run(cluster, id, flags, output).await
         }
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
+        KubectlCommand::ReplaceVolumes(flags) => replace_volumes::run(cluster, id, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
         KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,
         KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, id, flags, output).await,

@@ -86,6 +86,11 @@ pub(crate) enum KubectlCommand {
     /// Restore the newest backup into a scratch store, verify it, and delete the scratch store
     #[command(after_help = "Examples:\n  kubectl kvs drill quickstart\n  kubectl kvs drill quickstart --claim backups")]
     Drill(DrillFlags),
+    /// Give the members new volumes of the class and size in the spec, one at a time; prints the plan and asks first
+    #[command(
+        after_help = "Examples:\n  kubectl kvs replace-volumes quickstart\n  kubectl kvs replace-volumes quickstart --member 1"
+    )]
+    ReplaceVolumes(ReplaceVolumesFlags),
     /// Find out which keys of a damaged, hibernated store can be saved; with --yes, save them
     #[command(after_help = "Examples:\n  kubectl kvs repair quickstart\n  kubectl kvs repair quickstart --yes")]
     Repair(RepairFlags),
@@ -117,6 +122,7 @@ impl KubectlCommand {
             Self::Backup(flags) => &flags.store,
             Self::Restore(flags) => &flags.store,
             Self::History(flags) => &flags.store,
+            Self::ReplaceVolumes(flags) => &flags.store,
             Self::Drill(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
         };
@@ -321,6 +327,23 @@ pub(crate) struct DrillFlags {
     pub(crate) image: Option<String>,
     /// The maximum time to wait for the list of backups, and then for the restore
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_DRILL_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
+}
+
+/// The arguments of `replace-volumes`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ReplaceVolumesFlags {
+    #[command(flatten)]
+    pub(crate) store: StoreFlags,
+    /// Replace the volume of this member, for example after the loss of its node; by default all that differ from the spec
+    #[arg(long, value_name = "NUMBER", env = "KVS_REPLACE_VOLUMES_MEMBER")]
+    pub(crate) member: Option<usize>,
+    /// Don't ask
+    #[arg(long, env = "KVS_REPLACE_VOLUMES_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+    /// The maximum time to wait for each member
+    #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_REPLACE_VOLUMES_WAIT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) wait: u64,
 }

@@ -59,7 +59,8 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     } else {
         findings
     };
-    let mut findings: Vec<_> = findings.into_iter().chain(shared_majority(store, id)).collect();
+    let mut findings: Vec<_> =
+        findings.into_iter().chain(shared_majority(store, id)).chain(other_volumes(store, id)).collect();
     if let Some(first) = findings.first_mut().filter(|_| is_down(store)) {
         first.description = format!("the store is down: {}", first.description);
     }
@@ -248,6 +249,13 @@ fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
     let evidence = format!("condition ConfigurationWarning: {}", warning.reason);
     (warning.reason == "MajorityOnOneNode" || warning.reason == "MajorityInOneZone" && needs_zones)
         .then(|| Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
+}
+
+/// Detects volumes of another class or size than the spec asks for.
+fn other_volumes(store: &Value, id: &StoreName) -> Option<Finding> {
+    let warning = Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "VolumesDiffer")?;
+    let next = if member_count(store) < 3 { id.kubectl_on(EDIT) } else { id.plugin("replace-volumes") };
+    Some(Finding::new(&warning.reason, &warning.message, "condition ConfigurationWarning: VolumesDiffer", next))
 }
 
 /// Detects a store that is not Ready for an unknown reason.

@@ -25,7 +25,8 @@ fn missing_class(collected: &Collected) -> Option<Finding> {
     let class = pvc["spec"]["storageClassName"].as_str().filter(|class| !class.is_empty())?;
     let has_data = collected.pvcs.iter().flatten().any(|pvc| pvc["spec"]["volumeName"].is_string());
     let description = if has_data {
-        "the storage class does not exist, so a new member has no volume; create the class"
+        "the storage class does not exist, so a new member has no volume; create the class, or correct the spec and \
+         run kubectl kvs replace-volumes"
     } else {
         "the storage class does not exist, so there is no volume; delete the store and its PVCs, and create the store \
          again with another class"

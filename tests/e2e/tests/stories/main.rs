@@ -38,6 +38,7 @@ mod metrics;
 mod monitoring;
 mod moving;
 mod namespaced;
+mod new_volumes;
 mod nodes;
 mod overrides;
 mod permissions;
@@ -146,6 +147,9 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
         Test::new("the_job_of_the_documents_moves_from_redis", moving::job_follows_redis),
+        Test::new("new_volumes_keep_the_mark_of_a_restore", new_volumes::keep_the_mark_of_a_restore)
+            .with_limit(PAGE_LIMIT),
+        Test::new("new_volumes_reach_all_shards", new_volumes::are_replaced_in_all_shards).with_limit(PAGE_LIMIT),
         Test::new("a_lost_shard_is_forfeited", shards::lost_shard_is_forfeited),
         Test::new("a_lost_pod_does_not_get_a_wrong_image", group_faults::pod_is_lost_beside_a_wrong_image),
         Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),
@@ -183,6 +187,7 @@ fn node_tests() -> Vec<Test> {
         Test::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost).long(),
         Test::new("members_are_spread_and_a_shared_majority_is_reported", placement::members_are_spread).long(),
         Test::new("going_back_survives_the_loss_of_a_node", going_back::node_is_away).with_limit(PAGE_LIMIT).long(),
+        Test::new("new_volumes_lose_no_write", new_volumes::are_replaced_under_load).with_limit(2 * PAGE_LIMIT).long(),
         Test::new("a_deleted_pod_on_a_dead_node_stays_diagnosed", group_faults::node_dies).long(),
     ];
     if is_torture() {
