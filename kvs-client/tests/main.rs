@@ -19,6 +19,8 @@ mod manual;
 #[cfg(feature = "object-storage")]
 mod object_storage;
 mod output;
+#[cfg(feature = "object-storage")]
+mod providers;
 mod readme;
 mod redis_tls;
 mod security;

@@ -8,6 +8,8 @@ use std::thread;
 /// What the proxy does with a request.
 pub enum Action {
     Pass,
+    /// Passes the request without its credentials.
+    PassAnonymously,
     /// Responds with this status and body, without asking the server.
     Respond(u16, String),
     /// Closes the connection without a response.
@@ -53,6 +55,10 @@ fn serve(mut client: &TcpStream, server: SocketAddr, rule: impl Fn(&str) -> Acti
         }
         Action::Close => return Ok(()),
         Action::Pass => u64::MAX,
+        Action::PassAnonymously => {
+            head = head.split_inclusive('\n').filter(|line| !line.starts_with("authorization:")).collect();
+            u64::MAX
+        }
         Action::Cut(bytes) => bytes,
     };
     // The server closes its connection after one response.

@@ -3,19 +3,20 @@
 //! Invariant: a message names a variable, but never its value.
 
 use std::env;
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, Checksum};
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::{BackoffConfig, RetryConfig};
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::{BackoffConfig, ClientConfigKey, RetryConfig};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::key_files::{self, KeyFiles};
+use super::key_files::{self, KeyFile, KeyFiles};
 use super::service::Service;
 use super::transport::Transport;
 use crate::error::InvalidLocation;
@@ -25,6 +26,9 @@ use crate::error::InvalidLocation;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest pause between two attempts.
 const MAX_BACKOFF: Duration = Duration::from_secs(4);
+/// The variables with the only key of a service, which are also the names of its files.
+const AZURE_KEY: &str = "AZURE_STORAGE_ACCOUNT_KEY";
+const GOOGLE_KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
 
 /// Creates the client of the bucket `name`.
 pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocation> {
@@ -38,18 +42,18 @@ pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocati
             .with_disable_bulk_delete(true)
             .with_http_connector(transport)
             .with_retry(retry)),
-        "gs" => configure(GoogleCloudStorageBuilder::new(), "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
-            .with_bucket_name(name)
-            .with_http_connector(transport)
-            .with_retry(retry)
-            .build()
-            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
-        "az" => configure(MicrosoftAzureBuilder::from_env(), "AZURE_", MicrosoftAzureBuilder::with_config)?
-            .with_container_name(name)
-            .with_http_connector(transport)
-            .with_retry(retry)
-            .build()
-            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
+        "gs" => google(
+            configure(GoogleCloudStorageBuilder::new(), "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
+                .with_bucket_name(name)
+                .with_http_connector(transport)
+                .with_retry(retry),
+        ),
+        "az" => azure(
+            configure(MicrosoftAzureBuilder::from_env(), "AZURE_", MicrosoftAzureBuilder::with_config)?
+                .with_container_name(name)
+                .with_http_connector(transport)
+                .with_retry(retry),
+        ),
         _ => return Err(InvalidLocation(format!("{scheme}:// is not supported; use s3://, gs://, az:// or a path"))),
     };
     let mut service = service.map_err(|error| {
@@ -72,6 +76,32 @@ fn s3(mut builder: AmazonS3Builder) -> object_store::Result<Service> {
     Ok(Service::new(credentials, store).or_with_checksums(with_checksums))
 }
 
+fn google(mut builder: GoogleCloudStorageBuilder) -> object_store::Result<Service> {
+    if let Some(url) = builder.get_config_value(&GoogleConfigKey::BaseUrl) {
+        builder = builder
+            .with_config(GoogleConfigKey::BaseUrl, url.trim_end_matches('/'))
+            .with_config(GoogleConfigKey::Client(ClientConfigKey::AllowHttp), "true");
+    }
+    if let Some(directory) = variable(key_files::VARIABLE) {
+        let plain = builder.clone();
+        let parse = move |key: &str| Ok(Arc::clone(plain.clone().with_service_account_key(key).build()?.credentials()));
+        builder = builder.with_credentials(Arc::new(KeyFile::new(Path::new(&directory).join(GOOGLE_KEY), parse)));
+    }
+    builder.build().map(|store| Service::new(Arc::clone(store.credentials()), store))
+}
+
+fn azure(mut builder: MicrosoftAzureBuilder) -> object_store::Result<Service> {
+    if let Some(url) = builder.get_config_value(&AzureConfigKey::Endpoint) {
+        builder = builder.with_endpoint(url.trim_end_matches('/').to_owned()).with_allow_http(true);
+    }
+    if let Some(directory) = variable(key_files::VARIABLE) {
+        let plain = builder.clone();
+        let parse = move |key: &str| Ok(Arc::clone(plain.clone().with_access_key(key).build()?.credentials()));
+        builder = builder.with_credentials(Arc::new(KeyFile::new(Path::new(&directory).join(AZURE_KEY), parse)));
+    }
+    builder.build().map(|store| Service::new(Arc::clone(store.credentials()), store))
+}
+
 /// Applies the environment variables with this prefix that the builder accepts.
 fn configure<B, K: FromStr>(mut builder: B, prefix: &str, set: fn(B, K, String) -> B) -> Result<B, InvalidLocation> {
     for name in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| name.starts_with(prefix)) {
@@ -90,8 +120,14 @@ fn variable(name: &str) -> Option<String> {
 
 /// Refuses values that are invalid in a URL or a header, because `object_store` panics on them.
 fn check(name: &str, value: &str) -> Result<(), InvalidLocation> {
-    let (is_valid, expected) = if name.contains("_ENDPOINT") || name.ends_with("_FULL_URI") {
+    let (is_valid, expected) = if name.contains("_ENDPOINT")
+        || name.ends_with("_FULL_URI")
+        || name.ends_with("_BASE_URL")
+    {
         (is_endpoint(value), "a URL such as https://HOST:PORT, without a user or a query")
+    } else if name == GOOGLE_KEY {
+        // The error of `object_store` would quote a key that is a JSON string.
+        (value.starts_with('{'), "the content of the JSON file with the key")
     } else if name.ends_with("_REGION") {
         (value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)), "a name such as us-east-1")
     } else {
