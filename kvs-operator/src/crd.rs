@@ -58,7 +58,7 @@ pub use limits::Limits;
 pub use logging::{LogLevel, Logging};
 pub use monitoring::{Monitoring, PodMonitorMode};
 pub use network_policy::{AddressBlock, NetworkPeer, NetworkPolicyMode, NetworkPolicyOptions};
-pub use object_storage::{ObjectStorage, SecretRef};
+pub use object_storage::{ObjectStorage, SecretRef, StorageProvider};
 pub use pod_template::{OverlayMetadata, PodTemplateOverlay, UserIds};
 pub use replication::Replication;
 pub use resources::Resources;

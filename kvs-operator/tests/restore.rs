@@ -225,6 +225,18 @@ fn only_the_init_container_gets_the_secrets_of_a_bucket_and_it_starts_without_th
 }
 
 #[test]
+fn each_provider_gets_its_url_and_its_keys_or_identity() {
+    let azure = json!({"provider": "Azure", "storageAccount": "firm", "bucket": "shop", "serviceAccountName": "a"});
+    let google = json!({"provider": "Google", "bucket": "shop", "credentialsSecretRef": {"name": "keys"}});
+    let of_azure = ["az://shop/", r#"identity/use":"true""#, r#"identity/skip-containers":"kvs-server""#];
+    for (storage, parts) in [(azure, &of_azure[..]), (google, &["gs://shop/", r#""key":"GOOGLE_SERVICE_ACCOUNT_KEY""#])]
+    {
+        let set = json!(begun_from_bucket(storage).1.stateful_set).to_string();
+        assert!(parts.iter().all(|part| set.contains(part)) && !set.contains("AWS_"), "{set}");
+    }
+}
+
+#[test]
 fn the_server_does_not_keep_the_identity_of_a_bucket() {
     let (source, live) = begun_from_bucket(json!({"bucket": "shop", "serviceAccountName": "s3"}));
     let restoring = pod(&live, "Running", Some(0));

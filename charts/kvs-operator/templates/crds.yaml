@@ -94,7 +94,7 @@ spec:
                         description: A bucket.
                         properties:
                           bucket:
-                            description: Name of an existing bucket, without s3://.
+                            description: Name of an existing bucket, without s3://. With Azure, the name of a container.
                             maxLength: 255
                             minLength: 1
                             pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
@@ -119,7 +119,9 @@ spec:
                             - name
                             type: object
                           credentialsSecretRef:
-                            description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                            description: |-
+                              A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN. With Azure,
+                              it has AZURE_STORAGE_ACCOUNT_KEY instead, and with Google GOOGLE_SERVICE_ACCOUNT_KEY.
                             properties:
                               name:
                                 description: Name of the Secret.
@@ -131,7 +133,7 @@ spec:
                             - name
                             type: object
                           endpoint:
-                            description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                            description: URL of the service, beginning with https:// or http://. Defaults to the public cloud of the provider.
                             maxLength: 300
                             pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
                             type: string
@@ -146,6 +148,13 @@ spec:
                             x-kubernetes-validations:
                             - message: path must be a directory inside of the bucket, without '.' and '..'
                               rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                          provider:
+                            description: The API of an object storage.
+                            enum:
+                            - S3
+                            - Azure
+                            - Google
+                            type: string
                           region:
                             description: Region of the bucket. Defaults to us-east-1.
                             maxLength: 64
@@ -160,12 +169,22 @@ spec:
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                             type: string
+                          storageAccount:
+                            description: With Azure, the storage account of the container.
+                            maxLength: 24
+                            minLength: 3
+                            pattern: ^[a-z0-9]+$
+                            type: string
                         required:
                         - bucket
                         type: object
                         x-kubernetes-validations:
                         - message: objectStorage must have either credentialsSecretRef or serviceAccountName
                           rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                        - message: objectStorage must have storageAccount if its provider is Azure, and only then
+                          rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                        - message: objectStorage can have a region only if its provider is S3
+                          rule: '!has(self.region) || !has(self.provider) || self.provider == ''S3'''
                       persistentVolumeClaim:
                         description: A PVC in the same namespace.
                         properties:
@@ -288,7 +307,7 @@ spec:
                       the backup.
                     properties:
                       bucket:
-                        description: Name of an existing bucket, without s3://.
+                        description: Name of an existing bucket, without s3://. With Azure, the name of a container.
                         maxLength: 255
                         minLength: 1
                         pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
@@ -313,7 +332,9 @@ spec:
                         - name
                         type: object
                       credentialsSecretRef:
-                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        description: |-
+                          A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN. With Azure,
+                          it has AZURE_STORAGE_ACCOUNT_KEY instead, and with Google GOOGLE_SERVICE_ACCOUNT_KEY.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -325,7 +346,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        description: URL of the service, beginning with https:// or http://. Defaults to the public cloud of the provider.
                         maxLength: 300
                         pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
                         type: string
@@ -340,6 +361,13 @@ spec:
                         x-kubernetes-validations:
                         - message: path must be a directory inside of the bucket, without '.' and '..'
                           rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      provider:
+                        description: The API of an object storage.
+                        enum:
+                        - S3
+                        - Azure
+                        - Google
+                        type: string
                       region:
                         description: Region of the bucket. Defaults to us-east-1.
                         maxLength: 64
@@ -354,12 +382,22 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                      storageAccount:
+                        description: With Azure, the storage account of the container.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
                     required:
                     - bucket
                     type: object
                     x-kubernetes-validations:
                     - message: objectStorage must have either credentialsSecretRef or serviceAccountName
                       rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                    - message: objectStorage must have storageAccount if its provider is Azure, and only then
+                      rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                    - message: objectStorage can have a region only if its provider is S3
+                      rule: '!has(self.region) || !has(self.provider) || self.provider == ''S3'''
                   persistentVolumeClaim:
                     description: |-
                       The directory of a backup on a PVC in the same namespace. No KvsBackup is needed. Each file is verified against
@@ -1245,7 +1283,7 @@ spec:
                     default: 1Gi
                     description: |-
                       Size of the volume, for example 1Gi. A larger value expands the PVC, if its storage class allows volume
-                      expansion. You can lower the value down to status.storage.capacity.
+                      expansion. A smaller value takes effect with kubectl kvs replace-volumes.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -1254,7 +1292,7 @@ spec:
                   storageClassName:
                     description: |-
                       Storage class of the PVC. Defaults to the default storage class of the cluster. As in a PVC, an empty name
-                      selects volumes without a class.
+                      selects volumes without a class. A change takes effect with kubectl kvs replace-volumes.
                     maxLength: 253
                     type: string
                 type: object
@@ -1528,7 +1566,7 @@ spec:
                     description: The bucket with the backup.
                     properties:
                       bucket:
-                        description: Name of an existing bucket, without s3://.
+                        description: Name of an existing bucket, without s3://. With Azure, the name of a container.
                         maxLength: 255
                         minLength: 1
                         pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
@@ -1553,7 +1591,9 @@ spec:
                         - name
                         type: object
                       credentialsSecretRef:
-                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        description: |-
+                          A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN. With Azure,
+                          it has AZURE_STORAGE_ACCOUNT_KEY instead, and with Google GOOGLE_SERVICE_ACCOUNT_KEY.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -1565,7 +1605,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        description: URL of the service, beginning with https:// or http://. Defaults to the public cloud of the provider.
                         maxLength: 300
                         pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
                         type: string
@@ -1580,6 +1620,13 @@ spec:
                         x-kubernetes-validations:
                         - message: path must be a directory inside of the bucket, without '.' and '..'
                           rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      provider:
+                        description: The API of an object storage.
+                        enum:
+                        - S3
+                        - Azure
+                        - Google
+                        type: string
                       region:
                         description: Region of the bucket. Defaults to us-east-1.
                         maxLength: 64
@@ -1594,12 +1641,22 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                      storageAccount:
+                        description: With Azure, the storage account of the container.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
                     required:
                     - bucket
                     type: object
                     x-kubernetes-validations:
                     - message: objectStorage must have either credentialsSecretRef or serviceAccountName
                       rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                    - message: objectStorage must have storageAccount if its provider is Azure, and only then
+                      rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                    - message: objectStorage can have a region only if its provider is S3
+                      rule: '!has(self.region) || !has(self.provider) || self.provider == ''S3'''
                   path:
                     description: Directory of the backup on the volume or in the bucket.
                     type: string
@@ -1720,12 +1777,6 @@ spec:
           rule: size(self.metadata.name) <= 48
         - message: metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec.storage.size
-          message: storage.size can only grow, because a volume can't shrink; to take back a growth, set at least status.storage.capacity
-          rule: '!(self.spec.storage.size != string(self.spec.storage.size) || isQuantity(self.spec.storage.size)) || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(self.spec.storage.size)).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(oldSelf.spec.storage.size))) >= 0 || has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.capacity) && (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(self.spec.storage.size)).compareTo(quantity(oldSelf.status.storage.capacity)) >= 0'
-        - fieldPath: .spec.storage.storageClassName
-          message: storage.storageClassName is immutable; set it when you create the store, or name the class in use
-          rule: has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName) || has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.status.storage.storageClassName)
         - message: shards needs a metadata.name of at most 44 characters, because the names of the shards are made from it
           rule: '!has(self.spec.shards) || size(self.metadata.name) <= 44'
         - message: shardOf is set by the operator; to get shards, set shards in the store itself
@@ -1833,7 +1884,7 @@ spec:
                     description: A bucket.
                     properties:
                       bucket:
-                        description: Name of an existing bucket, without s3://.
+                        description: Name of an existing bucket, without s3://. With Azure, the name of a container.
                         maxLength: 255
                         minLength: 1
                         pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
@@ -1858,7 +1909,9 @@ spec:
                         - name
                         type: object
                       credentialsSecretRef:
-                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        description: |-
+                          A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN. With Azure,
+                          it has AZURE_STORAGE_ACCOUNT_KEY instead, and with Google GOOGLE_SERVICE_ACCOUNT_KEY.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -1870,7 +1923,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        description: URL of the service, beginning with https:// or http://. Defaults to the public cloud of the provider.
                         maxLength: 300
                         pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
                         type: string
@@ -1885,6 +1938,13 @@ spec:
                         x-kubernetes-validations:
                         - message: path must be a directory inside of the bucket, without '.' and '..'
                           rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      provider:
+                        description: The API of an object storage.
+                        enum:
+                        - S3
+                        - Azure
+                        - Google
+                        type: string
                       region:
                         description: Region of the bucket. Defaults to us-east-1.
                         maxLength: 64
@@ -1899,12 +1959,22 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                      storageAccount:
+                        description: With Azure, the storage account of the container.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
                     required:
                     - bucket
                     type: object
                     x-kubernetes-validations:
                     - message: objectStorage must have either credentialsSecretRef or serviceAccountName
                       rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                    - message: objectStorage must have storageAccount if its provider is Azure, and only then
+                      rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                    - message: objectStorage can have a region only if its provider is S3
+                      rule: '!has(self.region) || !has(self.provider) || self.provider == ''S3'''
                   persistentVolumeClaim:
                     description: A PVC in the same namespace.
                     properties:
@@ -2141,7 +2211,7 @@ spec:
                     description: A bucket.
                     properties:
                       bucket:
-                        description: Name of an existing bucket, without s3://.
+                        description: Name of an existing bucket, without s3://. With Azure, the name of a container.
                         maxLength: 255
                         minLength: 1
                         pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
@@ -2166,7 +2236,9 @@ spec:
                         - name
                         type: object
                       credentialsSecretRef:
-                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        description: |-
+                          A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN. With Azure,
+                          it has AZURE_STORAGE_ACCOUNT_KEY instead, and with Google GOOGLE_SERVICE_ACCOUNT_KEY.
                         properties:
                           name:
                             description: Name of the Secret.
@@ -2178,7 +2250,7 @@ spec:
                         - name
                         type: object
                       endpoint:
-                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        description: URL of the service, beginning with https:// or http://. Defaults to the public cloud of the provider.
                         maxLength: 300
                         pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
                         type: string
@@ -2193,6 +2265,13 @@ spec:
                         x-kubernetes-validations:
                         - message: path must be a directory inside of the bucket, without '.' and '..'
                           rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      provider:
+                        description: The API of an object storage.
+                        enum:
+                        - S3
+                        - Azure
+                        - Google
+                        type: string
                       region:
                         description: Region of the bucket. Defaults to us-east-1.
                         maxLength: 64
@@ -2207,12 +2286,22 @@ spec:
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                      storageAccount:
+                        description: With Azure, the storage account of the container.
+                        maxLength: 24
+                        minLength: 3
+                        pattern: ^[a-z0-9]+$
+                        type: string
                     required:
                     - bucket
                     type: object
                     x-kubernetes-validations:
                     - message: objectStorage must have either credentialsSecretRef or serviceAccountName
                       rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                    - message: objectStorage must have storageAccount if its provider is Azure, and only then
+                      rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                    - message: objectStorage can have a region only if its provider is S3
+                      rule: '!has(self.region) || !has(self.provider) || self.provider == ''S3'''
                   persistentVolumeClaim:
                     description: A PVC in the same namespace.
                     properties:

@@ -13,6 +13,26 @@ const BUCKET: &str = "objectStorage";
 /// The key of the CA in the Secret of `--ca-secret`, and its file name in a pod.
 const CA_KEY: &str = "ca.crt";
 
+/// The key that only temporary credentials have.
+const SESSION_KEY: &str = "AWS_SESSION_TOKEN";
+
+/// The scheme of a provider's URLs, and its environment variables. The keys have the same names in their Secret.
+#[derive(PartialEq, Eq)]
+struct Provider {
+    scheme: &'static str,
+    endpoint: &'static str,
+    keys: &'static [&'static str],
+}
+
+const S3: Provider = Provider {
+    scheme: "s3",
+    endpoint: "AWS_ENDPOINT_URL",
+    keys: &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", SESSION_KEY],
+};
+const AZURE: Provider =
+    Provider { scheme: "az", endpoint: "AZURE_STORAGE_ENDPOINT", keys: &["AZURE_STORAGE_ACCOUNT_KEY"] };
+const GOOGLE: Provider = Provider { scheme: "gs", endpoint: "GOOGLE_BASE_URL", keys: &["GOOGLE_SERVICE_ACCOUNT_KEY"] };
+
 /// What a Job does with a target.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
@@ -33,7 +53,18 @@ pub(super) struct Target {
 impl Target {
     /// The target that the flags name, if any.
     pub(super) fn of_flags(flags: &TargetFlags) -> Result<Option<Self>, Error> {
-        let TargetFlags { claim, bucket, path, endpoint, region, secret, service_account, ca_secret } = flags;
+        let TargetFlags {
+            claim,
+            bucket,
+            provider,
+            storage_account,
+            path,
+            endpoint,
+            region,
+            secret,
+            service_account,
+            ca_secret,
+        } = flags;
         let (kind, mut fields) = match (claim, bucket) {
             (Some(claim), _) => (VOLUME, json!({"claimName": claim, "path": path})),
             (None, Some(_)) if secret.is_none() && service_account.is_none() => {
@@ -46,6 +77,7 @@ impl Target {
             }
             (None, Some(bucket)) => {
                 let fields = json!({
+                    "provider": provider, "storageAccount": storage_account,
                     "bucket": bucket, "path": path, "endpoint": endpoint, "region": region,
                     "credentialsSecretRef": secret.as_ref().map(|name| json!({"name": name})),
                     "serviceAccountName": service_account,
@@ -157,9 +189,18 @@ impl Target {
 
     /// The directory or URL under which a pod finds the target after [`Self::grant`].
     pub(super) fn location(&self) -> String {
-        let root =
-            self.fields["bucket"].as_str().map_or_else(|| BACKUP_MOUNT.into(), |bucket| format!("s3://{bucket}"));
+        let root = self.fields["bucket"]
+            .as_str()
+            .map_or_else(|| BACKUP_MOUNT.into(), |bucket| format!("{}://{bucket}", self.provider().scheme));
         self.path().map_or_else(|| root.clone(), |path| format!("{root}/{path}"))
+    }
+
+    fn provider(&self) -> Provider {
+        match self.fields["provider"].as_str() {
+            Some("Azure") => AZURE,
+            Some("Google") => GOOGLE,
+            _ => S3,
+        }
     }
 
     pub(super) fn is_bucket(&self) -> bool {
@@ -168,7 +209,10 @@ impl Target {
 
     /// Whether both are directories of the same PVC or bucket.
     pub(super) fn is_beside(&self, other: &Self) -> bool {
-        ["claimName", "bucket", "endpoint"].iter().all(|field| self.fields[field] == other.fields[field])
+        self.provider() == other.provider()
+            && ["claimName", "storageAccount", "bucket", "endpoint"]
+                .iter()
+                .all(|field| self.fields[field] == other.fields[field])
     }
 
     /// Gives the container of a Job access to the target.
@@ -176,6 +220,10 @@ impl Target {
         let (fields, template) = (&self.fields, &mut job["spec"]["template"]);
         // The egress policies of users let pods with this label reach the bucket.
         template["metadata"]["labels"]["app.kubernetes.io/component"] = "backup".into();
+        let provider = self.provider();
+        if provider == AZURE && fields["serviceAccountName"].is_string() {
+            template["metadata"]["labels"]["azure.workload.identity/use"] = "true".into();
+        }
         let (pod, is_optional) = (&mut template["spec"], access == Access::WriteIfPossible);
         let is_read_only = access == Access::Read || self.is_bucket();
         let mut mount = |path: &str, volume: Value| {
@@ -193,13 +241,17 @@ impl Target {
             mount(BUCKET_CA_MOUNT, json!({"name": "target", "secret": secret}));
             variables.push(json!({"name": "AWS_CA_BUNDLE", "value": format!("{BUCKET_CA_MOUNT}/{CA_KEY}")}));
         }
-        for (name, field) in [("AWS_ENDPOINT_URL", "endpoint"), ("AWS_REGION", "region")] {
+        for (name, field) in [
+            (provider.endpoint, "endpoint"),
+            ("AZURE_STORAGE_ACCOUNT_NAME", "storageAccount"),
+            ("AWS_REGION", "region"),
+        ] {
             variables.extend(fields.get(field).map(|value| json!({"name": name, "value": value})));
         }
         if let Some(secret) = fields.get("credentialsSecretRef") {
-            let keys = [("AWS_ACCESS_KEY_ID", false), ("AWS_SECRET_ACCESS_KEY", false), ("AWS_SESSION_TOKEN", true)];
-            variables.extend(keys.map(|(key, optional)| {
-                let reference = json!({"name": secret["name"], "key": key, "optional": optional || is_optional});
+            variables.extend(provider.keys.iter().map(|key| {
+                let is_optional = is_optional || *key == SESSION_KEY;
+                let reference = json!({"name": secret["name"], "key": key, "optional": is_optional});
                 json!({"name": key, "valueFrom": {"secretKeyRef": reference}})
             }));
         }

@@ -69,7 +69,7 @@ pub(crate) fn of_backup(end: &ContainerStateTerminated) -> (Option<&'static str>
     let error = &message["error"];
     let Some(text) = error["message"].as_str() else { return (None, without_message(end)) };
     // An older client takes the URL for a directory.
-    if text.starts_with("cannot write s3:: ") {
+    if ["s3", "az", "gs"].iter().any(|scheme| text.starts_with(&format!("cannot write {scheme}:: "))) {
         let problem = image_too_old();
         return (Some(problem.reason), problem.message);
     }

@@ -1,7 +1,7 @@
 //! Gives one container of a pod access to a bucket, and checks the Secrets that this access needs. Backup Jobs and the
 //! init container of a restore use it.
 //!
-//! Invariants: no other container of the pod gets the credentials. Every reference to a Secret is optional, because the
+//! Invariants: no other container of the pod gets the keys. Every reference to a Secret is optional, because the
 //! init container of a restored store runs again when its node restarts, and the Secret may be deleted by then. The
 //! operator therefore calls [`check`] before it creates a pod.
 
@@ -11,25 +11,71 @@ use k8s_openapi::api::core::v1::{
 };
 use kvs_protocol::kubernetes::layout::BUCKET_CA_MOUNT;
 
-use crate::crd::{ObjectStorage, SecretKeyRef};
+use crate::crd::{ObjectStorage, SecretKeyRef, StorageProvider};
 use crate::error::Error;
 use crate::pod_layout::{BACKUP_VOLUME, CA_KEY, mount_read_only, secret_volume};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
-/// The required keys of the Secret with the credentials. The environment variables have the same names.
-const REQUIRED_KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-/// The key that only temporary credentials have.
-const SESSION_KEY: &str = "AWS_SESSION_TOKEN";
 /// The volume and the mount path of the credentials.
 const KEYS_VOLUME: &str = "kvs-bucket-keys";
 const KEYS_MOUNT: &str = "/etc/kvs-bucket-keys";
-/// The pod annotation that lists the containers to which Amazon EKS gives no token of the pod's identity.
-const WITHOUT_IDENTITY: &str = "eks.amazonaws.com/skip-containers";
+
+/// The names that differ between the providers.
+struct Names {
+    /// The environment variable with the URL of the service.
+    endpoint: &'static str,
+    /// The keys of the Secret with the credentials. The environment variables have the same names.
+    required_keys: &'static [&'static str],
+    /// The key that only temporary credentials have.
+    session_key: Option<&'static str>,
+    /// The label without which a pod gets no identity.
+    identity_label: Option<&'static str>,
+    /// The pod annotation that lists the containers that get no token of the identity, and its separator.
+    without_identity: Option<(&'static str, &'static str)>,
+}
+
+const S3: Names = Names {
+    endpoint: "AWS_ENDPOINT_URL",
+    required_keys: &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+    session_key: Some("AWS_SESSION_TOKEN"),
+    identity_label: None,
+    without_identity: Some(("eks.amazonaws.com/skip-containers", ",")),
+};
+const AZURE: Names = Names {
+    endpoint: "AZURE_STORAGE_ENDPOINT",
+    required_keys: &["AZURE_STORAGE_ACCOUNT_KEY"],
+    session_key: None,
+    identity_label: Some("azure.workload.identity/use"),
+    without_identity: Some(("azure.workload.identity/skip-containers", ";")),
+};
+const GOOGLE: Names = Names {
+    endpoint: "GOOGLE_BASE_URL",
+    required_keys: &["GOOGLE_SERVICE_ACCOUNT_KEY"],
+    session_key: None,
+    identity_label: None,
+    without_identity: None,
+};
+
+impl Names {
+    fn of(storage: &ObjectStorage) -> Self {
+        match storage.provider.unwrap_or_default() {
+            StorageProvider::S3 => S3,
+            StorageProvider::Azure => AZURE,
+            StorageProvider::Google => GOOGLE,
+        }
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &'static str> {
+        self.required_keys.iter().copied().chain(self.session_key)
+    }
+}
 
 /// Gives `container` access to the bucket. The caller adds the container to `template` afterwards.
 pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template: &mut PodTemplateSpec) {
     let ObjectStorage {
+        provider: _,
+        storage_account,
         bucket: _,
         path: _,
         endpoint,
@@ -38,9 +84,15 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
         service_account_name,
         ca_secret_ref,
     } = storage;
+    let names = Names::of(storage);
     let (pod, variables) = (template.spec.get_or_insert_default(), container.env.get_or_insert_default());
     let ca_file = ca_secret_ref.as_ref().map(|_| format!("{BUCKET_CA_MOUNT}/{CA_KEY}"));
-    for (name, value) in [("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", region), ("AWS_CA_BUNDLE", &ca_file)] {
+    for (name, value) in [
+        (names.endpoint, endpoint),
+        ("AZURE_STORAGE_ACCOUNT_NAME", storage_account),
+        ("AWS_REGION", region),
+        ("AWS_CA_BUNDLE", &ca_file),
+    ] {
         variables.extend(value.is_some().then(|| EnvVar {
             name: name.to_owned(),
             value: value.clone(),
@@ -48,7 +100,7 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
         }));
     }
     if let Some(secret) = credentials_secret_ref {
-        variables.extend(REQUIRED_KEYS.into_iter().chain([SESSION_KEY]).map(|key| from_secret(&secret.name, key)));
+        variables.extend(names.keys().map(|key| from_secret(&secret.name, key)));
     }
     if let Some(ca) = ca_secret_ref {
         container.volume_mounts.get_or_insert_default().push(mount_read_only(BACKUP_VOLUME, BUCKET_CA_MOUNT));
@@ -58,16 +110,19 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
     pod.service_account_name = Some(account.clone());
     let others = pod.init_containers.iter().flatten().chain(&pod.containers);
     let others: Vec<&str> = others.map(|other| other.name.as_str()).collect();
-    if !others.is_empty() {
+    if let Some(label) = names.identity_label {
+        template.metadata.get_or_insert_default().labels.get_or_insert_default().insert(label.into(), "true".into());
+    }
+    if let Some((annotation, separator)) = names.without_identity.filter(|_| !others.is_empty()) {
         let annotations = template.metadata.get_or_insert_default().annotations.get_or_insert_default();
-        annotations.insert(WITHOUT_IDENTITY.to_owned(), others.join(","));
+        annotations.insert(annotation.to_owned(), others.join(separator));
     }
 }
 
 /// Also gives the only container of `pod` the credentials as files, which Kubernetes updates when the Secret changes.
 pub(super) fn mount_keys(storage: &ObjectStorage, pod: &mut PodSpec) {
     let (Some(secret), [container]) = (&storage.credentials_secret_ref, &mut pod.containers[..]) else { return };
-    let items: Vec<_> = REQUIRED_KEYS.into_iter().chain([SESSION_KEY]).map(|key| (key, key)).collect();
+    let items: Vec<_> = Names::of(storage).keys().map(|key| (key, key)).collect();
     let mut volume = secret_volume(KEYS_VOLUME, &secret.name, &items);
     volume.secret.get_or_insert_default().optional = Some(true);
     pod.volumes.get_or_insert_default().push(volume);
@@ -107,7 +162,8 @@ pub(crate) async fn check(
     namespace: &str,
     storage: &ObjectStorage,
 ) -> Result<Option<Problem>, Error> {
-    let credentials = storage.credentials_secret_ref.iter().map(|secret| (&secret.name, REQUIRED_KEYS.to_vec()));
+    let credentials =
+        storage.credentials_secret_ref.iter().map(|secret| (&secret.name, Names::of(storage).required_keys.to_vec()));
     let ca = storage.ca_secret_ref.iter().map(|secret| (&secret.name, vec![secret.key.as_str()]));
     let wanted: Vec<_> = credentials.chain(ca).collect();
     for (name, keys) in wanted {
@@ -145,7 +201,7 @@ mod tests {
     fn a_missing_secret_or_key_is_named() {
         let check = |data| {
             let secret = serde_json::from_value(json!({"metadata": {}, "data": data})).unwrap();
-            problem_of("keys", &REQUIRED_KEYS, Some(&secret), "shop")
+            problem_of("keys", S3.required_keys, Some(&secret), "shop")
         };
         assert_eq!(check(json!({"AWS_ACCESS_KEY_ID": "YQ==", "AWS_SECRET_ACCESS_KEY": "Yg=="})), None);
         for data in
@@ -154,6 +210,6 @@ mod tests {
             let problem = check(data).unwrap();
             assert!(problem.reason == "SecretKeyMissing" && problem.message.contains("AWS_SECRET_ACCESS_KEY"));
         }
-        assert_eq!(problem_of("keys", &REQUIRED_KEYS, None, "shop").unwrap().reason, "SecretMissing");
+        assert_eq!(problem_of("keys", S3.required_keys, None, "shop").unwrap().reason, "SecretMissing");
     }
 }

@@ -29,3 +29,8 @@
 - {title: a URL as the bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: "s3://shop", serviceAccountName: backups}}}, reject: bucket, by: schema}
 - {title: an endpoint without a scheme, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}, endpoint: "minio:9000"}}}, reject: endpoint, by: schema}
 - {title: a directory outside of the bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}, path: ../other}}}, reject: path must be a directory inside of the bucket}
+- {title: a container of Azure, spec: {storeRef: {name: orders}, target: {objectStorage: {provider: Azure, storageAccount: firm, bucket: shop, serviceAccountName: backups}}}, accept: true}
+- {title: a bucket of Google, spec: {storeRef: {name: orders}, target: {objectStorage: {provider: Google, bucket: shop, serviceAccountName: backups}}}, accept: true}
+- {title: Azure without an account, spec: {storeRef: {name: orders}, target: {objectStorage: {provider: Azure, bucket: shop, serviceAccountName: backups}}}, reject: objectStorage must have storageAccount}
+- {title: an account without Azure, spec: {storeRef: {name: orders}, target: {objectStorage: {storageAccount: firm, bucket: shop, serviceAccountName: backups}}}, reject: objectStorage must have storageAccount}
+- {title: Google with a region, spec: {storeRef: {name: orders}, target: {objectStorage: {provider: Google, region: asia, bucket: shop, serviceAccountName: backups}}}, reject: objectStorage can have a region only}

@@ -334,7 +334,7 @@ async fn archived(namespace: &Namespace, mut spec: Value) -> Result<(S3Server, S
     Ok((server, store))
 }
 
-async fn wait_until_archiving(store: &Store) -> TestResult {
+pub(super) async fn wait_until_archiving(store: &Store) -> TestResult {
     until("the archive is current", READY_LIMIT, async || {
         let found = condition(&store.read().await?, "Archiving");
         if found["reason"] == "Archiving" { Ok(()) } else { Err(NotYet(found.to_string())) }

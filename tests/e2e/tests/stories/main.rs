@@ -16,6 +16,7 @@
 //! that uninstall it run last.
 
 mod access;
+mod azure;
 mod backup;
 mod backup_policies;
 mod buckets;
@@ -167,6 +168,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_volume_that_is_deleted_with_its_store_can_expand", lifecycle::volume_with_delete_policy_expands),
         Test::new("a_hibernated_store_can_retain_its_volume", retention::hibernated_store_keeps_its_volume),
         Test::new("the_queries_that_make_up_prints_have_data", monitoring::printed_queries_have_data),
+        Test::new("azure_holds_backups_and_archives", azure::holds_backups_and_archives).with_limit(PAGE_LIMIT),
         Test::new("each_failure_of_a_bucket_is_named", buckets::failures_are_named),
         Test::new("one_name_in_two_namespaces_shares_a_bucket", buckets::stores_of_one_name_share_a_bucket).long(),
         Test::new("a_drill_verifies_a_bucket_and_cleans_up", buckets::drill_verifies_and_cleans_up),
