@@ -23,13 +23,13 @@ use kvs_protocol::version::long_version;
 use crate::error::{EXIT_CODES, Error};
 use crate::output::Output;
 
-pub(crate) use commands::{ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, Command, ForfeitFlags};
+pub(crate) use commands::{ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, Command, ForfeitFlags, HandOverFlags};
 pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
-    ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags,
-    RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, TargetFlags,
+    ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand,
+    KubectlHandOverFlags, LogsFlags, RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
 pub(crate) use restore::{KeyFlags, LocalRestoreFlags};

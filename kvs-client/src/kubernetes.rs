@@ -12,6 +12,7 @@ mod doctor;
 mod drill;
 mod finding;
 mod group;
+mod hand_over;
 mod history;
 mod in_place;
 mod job;
@@ -26,12 +27,15 @@ mod restore_keys;
 mod scratch;
 mod shards;
 mod source;
+mod standby;
 mod status;
 mod target;
 
 use crate::arguments::{ConnectionFlags, KubectlCommand};
 use crate::cluster::{ClusterAccess, StoreName};
 use crate::connection::api_server::Cluster;
+use crate::connection::session::{Session, Target};
+use crate::connection::store::Store;
 use crate::error::Error;
 use crate::output::Output;
 
@@ -53,6 +57,11 @@ pub(crate) async fn run(
         KubectlCommand::Report(flags) => report::run(cluster, id, flags, output).await,
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
         KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
+        KubectlCommand::HandOver(flags) if flags.force => hand_over::forced(cluster, id, flags, output).await,
+        KubectlCommand::HandOver(flags) => {
+            let store = Target::Store(Box::new(Store::new(id.clone(), access.clone(), connection.security.clone())));
+            hand_over::planned(cluster, id, &mut Session::new(store, connection.timeout()), flags, output).await
+        }
         KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
         KubectlCommand::History(flags) => history::run(cluster, id, connection.db.unwrap_or(0), flags, output).await,
         KubectlCommand::Restore(flags) if flags.keys.is_used() || connection.has_db_flag => {

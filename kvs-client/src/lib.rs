@@ -109,6 +109,10 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
             let selection = restore.keys.selection(flags.database(variable)?.unwrap_or(0), flags.has_db_flag)?;
             restore::run(session()?, &selection, &restore, output).await
         }
+        Command::HandOver(flags) => match &flags.force {
+            Some(target) => archive::hand_over::forced(target, &flags, output),
+            None => archive::hand_over::planned(&mut *session()?, flags.to, flags.wait, output).await,
+        },
         Command::Forfeit(flags) => forfeit::run(&mut *session()?, &flags, output).await,
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,

@@ -1,6 +1,7 @@
 //! Archives running stores, and restores them to a time.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod hand_over;
 mod history;
 mod model;
 mod some_keys;

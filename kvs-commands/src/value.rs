@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use kvs_engine::Error;
+use kvs_protocol::hand_over::READ_ONLY;
 use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, Moved};
 use kvs_protocol::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
@@ -205,7 +206,7 @@ impl From<WireError> for Failure {
             }
             ErrorCode::WrongValue if message.starts_with("WRONGTYPE ") => message,
             _ if Moved::parse(&message).is_some() => message,
-            _ if [CLUSTER_DOWN, CROSS_SLOT].iter().any(|word| message.starts_with(word)) => message,
+            _ if [CLUSTER_DOWN, CROSS_SLOT, READ_ONLY].iter().any(|word| message.starts_with(word)) => message,
             ErrorCode::Busy => format!("BUSY {message}"),
             ErrorCode::NoSpace | ErrorCode::Poisoned => format!("MISCONF {message}"),
             // Redis clients retry after this error.

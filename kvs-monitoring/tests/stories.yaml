@@ -863,6 +863,15 @@ KvsStoreNotReady:
     'kvs_operator_store_not_ready_seconds{O,store="a"}': 0+60x8 _x60
     'kvs_operator_store_not_ready_seconds{O,store="b"}': _x9 0+60x8 _x60
     'kvs_operator_store_not_ready_seconds{O,store="c"}': _x18 0+60x8 _x60
+KvsStandbyLate:
+- at: 10m
+  fires: {store: orders, store_namespace: shop}
+  series:
+    'kvs_operator_standby_timestamp_seconds{O,store_namespace="shop",store="orders"}': 0+60x3 180x30
+- what: the standby of an idle store
+  at: 10m
+  series:
+    'kvs_operator_standby_timestamp_seconds{O,store_namespace="shop",store="orders"}': 0 0+60x30
 KvsStoreDegraded:
 - at: 30m
   fires: {namespace: kvs-system}

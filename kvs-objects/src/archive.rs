@@ -6,7 +6,7 @@
 //! archive/shard-0-GROUP/bases/FROM/                 an ordinary backup, with FROM.sha256 beside it
 //! archive/shard-0-GROUP/log/HOUR/FIRST-LAST-AT.gz   the entries FIRST to LAST, which are all entries before the time AT
 //! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
-//! archive/shard-0-GROUP/END                         another timeline has taken over
+//! archive/shard-0-GROUP/END                         another timeline has taken over, or a standby may
 //! ```
 //!
 //! Invariants:

@@ -41,6 +41,11 @@ pub trait Bucket: Send + Sync {
     /// Writes a small object atomically.
     fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()>;
 
+    /// Like [`put`](Self::put), but fails if the object exists, or if the service has no conditional writes.
+    fn create(&self, _key: &str, _bytes: Vec<u8>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Deletes objects, in any order. A missing object is not an error.
     fn delete(&self, keys: &[String]) -> io::Result<()>;
 

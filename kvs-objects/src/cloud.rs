@@ -12,7 +12,7 @@ mod upload;
 use std::io;
 use std::sync::Arc;
 
-use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectMeta, ObjectStoreExt as _, PutMode, PutPayload};
 
 use crate::bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 use crate::error::InvalidLocation;
@@ -46,6 +46,11 @@ impl Bucket for Service {
     fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {
         let (path, payload) = (path_of(key)?, PutPayload::from(bytes));
         self.write(|store| self.request(store.put(&path, payload.clone())).map(drop))
+    }
+
+    fn create(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {
+        let (path, payload) = (path_of(key)?, PutPayload::from(bytes));
+        self.write(|store| self.request(store.put_opts(&path, payload.clone(), PutMode::Create.into())).map(drop))
     }
 
     fn delete(&self, keys: &[String]) -> io::Result<()> {

@@ -127,6 +127,8 @@ pub use values_schema::store_values_schema;
     validation = shards::name_rule(),
     validation = shards::shard_rule(),
     validation = shards::removal_rule(),
+    validation = bootstrap::standby_shards_rule(),
+    validation = bootstrap::standby_archive_rule(),
     validation = bootstrap::removal_rule()
 )]
 #[serde(rename_all = "camelCase")]
@@ -364,6 +366,9 @@ impl KvsStoreSpec {
     }
 }
 
+/// The type of the condition that only a standby has.
+pub(crate) const FOLLOWING: &str = "Following";
+
 impl KvsStore {
     /// The conditions of the status; empty if the store has no status yet.
     pub(crate) fn conditions(&self) -> &[Condition] {
@@ -380,6 +385,11 @@ impl KvsStore {
     #[must_use]
     pub fn is_available(&self) -> bool {
         self.spec.desired_state == DesiredState::Running && self.has(ConditionType::Available)
+    }
+
+    /// Whether the store waits for a hand-over.
+    pub(crate) fn is_standby(&self) -> bool {
+        self.conditions().iter().any(|condition| condition.type_ == FOLLOWING)
     }
 
     /// `spec.readyWhenHibernated`, or its default.

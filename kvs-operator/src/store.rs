@@ -15,6 +15,7 @@ mod fixture;
 mod generated_secret;
 pub mod group;
 mod growth;
+mod hand_over;
 mod in_place;
 pub mod member_poller;
 pub mod members;
@@ -80,6 +81,7 @@ struct Pass {
     outcome: Outcome,
     shards: Summary,
     parts: Vec<Part>,
+    followed_until: Option<String>,
 }
 
 impl Reconcile<KvsStore> for StoreReconciler {
@@ -137,10 +139,12 @@ impl StoreReconciler {
                 in_place::reconcile(observer, store, restore, shards.has_pods || !observed.pods.is_empty()).await?,
             );
         }
+        let (part, followed_until) = Box::pin(hand_over::reconcile(store, &valid, &observed, &evidence)).await;
+        parts.push(part);
         if !valid.is_paused() {
             record(cluster, store, change_events(&observed, &outcome)).await;
         }
-        Ok((valid, Pass { observed, evidence, outcome, shards, parts }))
+        Ok((valid, Pass { observed, evidence, outcome, shards, parts, followed_until }))
     }
 
     fn report(
@@ -150,7 +154,7 @@ impl StoreReconciler {
         pass: &Pass,
         restore: Option<Restore>,
     ) -> Report {
-        let Pass { observed, evidence, outcome, shards, parts } = pass;
+        let Pass { observed, evidence, outcome, shards, parts, followed_until } = pass;
         let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default();
         let input =
             StatusInput { store, validation, observed, outcome, is_crd_outdated: self.has_partial_status(store), now };
@@ -158,6 +162,7 @@ impl StoreReconciler {
         let holds = |kind| find_condition(&report.status.conditions, kind).is_some_and(|found| found.status == "True");
         let serves = holds(ConditionType::Ready) || holds(ConditionType::Available) && observed.reports.is_serving;
         let (noted, event) = restore.map(|restore| in_place::status(store, restore, serves)).unzip();
+        report.status.followed_until.clone_from(followed_until);
         report.status.restore_in_place = noted;
         report.events.extend(event.flatten());
         report
@@ -218,7 +223,7 @@ impl StoreReconciler {
 
 /// The time until the next reconcile if no watch triggers it earlier.
 fn next_reconcile(pass: &Pass, valid: Option<&ValidStore>, is_progressing: bool) -> Duration {
-    let Pass { observed, evidence, outcome, shards, parts } = pass;
+    let Pass { observed, evidence, outcome, shards, parts, .. } = pass;
     let has_several = valid.is_some_and(|valid| valid.group.is_some() || valid.spec.replicas > 1);
     let waits = observed.source.problem().is_some()
         || observed.secrets.problems().next().is_some()

@@ -6,6 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::hand_over::{HandOver, Successor};
 use crate::shards::Slots;
 
 /// The file of a response to `log` that has the entries, one on each line.
@@ -25,6 +26,9 @@ pub struct LogRequest {
     /// What the archive has. All members then report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// First seals the store for this successor, unless it is sealed already.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seal: Option<Successor>,
 }
 
 /// Names an entry of a log.
@@ -73,6 +77,12 @@ pub struct Page {
     pub founding: Option<Founding>,
     /// The `namespace/name` of the shard's store.
     pub store: Option<String>,
+    /// The entry after which the group changes no key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seal: Option<HandOver>,
+    /// The last report of the archiver.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The number of keys at `head`.
     pub keys: u64,
     /// The addresses at which clients reach the members that respond.
@@ -195,6 +205,9 @@ pub struct Progress {
     /// If the store has started empty or with other data: the last time of the former data in the archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former_data_ms: Option<u64>,
+    /// Where the archive has ended the log of this group for a successor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub handed_over: Option<HandOver>,
 }
 
 impl Progress {
@@ -202,6 +215,7 @@ impl Progress {
     #[must_use]
     pub fn fault(&self, now_ms: u64) -> Option<String> {
         let fault = match self.range_ms.map(|(_, end)| now_ms.saturating_sub(end)) {
+            _ if self.handed_over.is_some() => return None,
             _ if self.is_halted => "the archive lacks the present data".to_owned(),
             None => "the archiver has not reported a time that can be restored".to_owned(),
             Some(lag_ms) if lag_ms > MAX_LAG_MS => format!("the archive lacks the last {} s", lag_ms / 1000),

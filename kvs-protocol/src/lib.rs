@@ -31,6 +31,8 @@ pub mod config;
 mod connect;
 mod error_code;
 mod frame;
+#[doc(hidden)]
+pub mod hand_over;
 mod id;
 #[doc(hidden)]
 pub mod kubernetes;

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{archive, shards};
+use crate::{archive, hand_over, shards};
 
 /// The state of one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -68,6 +68,9 @@ pub struct Status {
     /// `None` if the server does not replicate its data, or is still opening it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,
+    /// `None` except for `kvs-server restore --standby`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<hand_over::Following>,
     /// The further statistics, which depend on the engine.
     #[serde(flatten)]
     pub statistics: Map<String, Value>,
@@ -124,6 +127,9 @@ pub struct Replication {
     /// The last report of the archiver; `None` for a store without an archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<archive::Progress>,
+    /// The successor of a store that serves no key any more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sealed_for: Option<hand_over::Successor>,
 }
 
 impl Replication {

@@ -8,4 +8,5 @@ pub(crate) mod overlay;
 pub(crate) mod propose;
 pub(crate) mod remote_scan;
 pub(crate) mod round;
+mod seal;
 pub(crate) mod submit;

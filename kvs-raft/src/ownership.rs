@@ -16,11 +16,13 @@ use std::sync::{Arc, Mutex, Weak};
 use arc_swap::ArcSwapOption;
 use kvs_engine::feed::Event;
 use kvs_engine::{Change, KvStore, Outcome, Result};
+use kvs_protocol::hand_over::{READ_ONLY, Successor};
 use kvs_protocol::shards::{Shard, Slots, Status};
 use openraft::Instant as _;
 use tokio::sync::{Notify, watch};
 
 use crate::base::group_id::GroupId;
+use crate::base::intern::intern;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
 use fence::{ARRIVING, Fence};
@@ -75,6 +77,8 @@ pub(crate) struct Ownership {
     pub(crate) number: u32,
     wanted: ArcSwapOption<Wanted>,
     applied: ArcSwapOption<Applied>,
+    /// The successor of a sealed group, and the refusal that names it.
+    seal: ArcSwapOption<(Successor, &'static str)>,
     notes: Mutex<Notes>,
     status: watch::Sender<Status>,
     /// Signals that another record was applied.
@@ -138,6 +142,18 @@ impl Ownership {
         Ok(applied.record.slots != before.record.slots)
     }
 
+    pub(crate) fn sealed_for(&self) -> Option<Successor> {
+        self.seal.load().as_ref().map(|seal| seal.0)
+    }
+
+    /// Takes note of the seal in the applied position.
+    pub(crate) fn set_seal(&self, to: Option<Successor>) {
+        if to != self.sealed_for() {
+            let refusal = |to| intern(format!("{READ_ONLY}this store was handed over to {to}; connect to that store"));
+            self.seal.store(to.map(|to| Arc::new((to, refusal(to)))));
+        }
+    }
+
     /// Changes the notes, and publishes the status.
     pub(crate) fn note(&self, change: impl FnOnce(&mut Notes)) {
         let mut notes = self.notes.locked();
@@ -153,6 +169,9 @@ impl Ownership {
     /// Decides which keys this member may serve now.
     #[inline]
     pub(crate) fn fence(&self) -> Fence {
+        if let Some(seal) = &*self.seal.load() {
+            return Fence::Closed(seal.1);
+        }
         match self.applied() {
             Some(applied) if applied.record.number != self.number => Fence::Closed(fence::OTHER_NUMBER),
             Some(applied) if !applied.is_confirmed => Fence::Closed(fence::UNCONFIRMED),

@@ -216,6 +216,12 @@ impl ReplicatedStore {
         not_ready(&self.shared.node).is_none()
     }
 
+    /// Whether this member is the leader of a group that may change its keys.
+    fn cleans_up(&self) -> bool {
+        let Frontend { store, leadership, .. } = &*self.shared.frontend;
+        leadership.leader_term().is_some() && store.ownership.sealed_for().is_none()
+    }
+
     fn enqueue_work(&self, work: Work, completion: Completion) {
         let is_confirmed = completion.lane().is_some_and(Lane::is_confirmed);
         self.shared.frontend.enqueue(work, Origin::Local, completion, is_confirmed);
@@ -394,10 +400,7 @@ impl KvsEngine for ReplicatedStore {
 
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
-        match self.shared.frontend.leadership.leader_term() {
-            Some(_) => self.read(|store| store.trash(max)),
-            None => Ok(Vec::new()),
-        }
+        if self.cleans_up() { self.read(|store| store.trash(max)) } else { Ok(Vec::new()) }
     }
 
     fn trash_records(&self) -> Result<u64> {
@@ -405,9 +408,8 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn idle_collections(&self) -> Vec<Vec<u8>> {
-        let Frontend { store, leadership, .. } = &*self.shared.frontend;
         // A former leader only frees its cache.
-        Some(store.get().idle_collections()).filter(|_| leadership.leader_term().is_some()).unwrap_or_default()
+        Some(self.shared.frontend.store.get().idle_collections()).filter(|_| self.cleans_up()).unwrap_or_default()
     }
 
     fn feed(&self) -> Option<Arc<Feed>> {

@@ -7,6 +7,7 @@
 //!   fail, and Kubernetes would restart a healthy server.
 
 mod page;
+mod standby;
 mod status;
 
 use std::collections::VecDeque;
@@ -42,10 +43,17 @@ pub(crate) struct Admin {
 impl Admin {
     /// Listens on this address, and serves it on a new thread.
     pub(crate) fn start(addr: SocketAddr, state: Arc<AdminState>) -> Result<Self, ServerError> {
+        Self::start_with(addr, |listener| serve(listener, state))
+    }
+
+    fn start_with<F>(addr: SocketAddr, serve: impl FnOnce(TcpListener) -> F) -> Result<Self, ServerError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("kvs-admin").enable_all().build();
         let runtime = runtime.map_err(|source| ServerError::io("cannot start the admin port", source))?;
         let (listener, addr) = listen(&runtime, addr, "--admin-addr")?;
-        runtime.spawn(serve(listener, state));
+        runtime.spawn(serve(listener));
         Ok(Self { addr, _runtime: runtime })
     }
 

@@ -17,6 +17,8 @@ pub(crate) mod replaced;
 pub(crate) mod replay;
 pub(crate) mod restored;
 mod small_file;
+#[cfg(feature = "replication")]
+mod standby;
 mod swap;
 pub(crate) mod volume;
 

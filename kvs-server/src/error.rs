@@ -118,6 +118,12 @@ pub enum ServerError {
 struct Refused(Refusal, String);
 
 impl ServerError {
+    /// Whether the cause is a full volume.
+    pub(crate) fn is_about_space(&self) -> bool {
+        matches!(self, Self::Engine(kvs_engine::Error::NoSpace))
+            || TerminationMessage { cause: self.cause(), text: self.to_string() }.is_about_space()
+    }
+
     /// Like [`Self::Configuration`], with a cause that the operator reads.
     pub(crate) fn refused(refusal: Refusal, text: String) -> Self {
         Self::io("", io::Error::other(Refused(refusal, text)))

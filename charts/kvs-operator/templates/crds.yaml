@@ -290,7 +290,7 @@ spec:
                     type: object
                   fromStore:
                     description: |-
-                      With newest or until, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+                      With newest, until or standby, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
                       several other stores, or of a store with this name in another namespace.
                     maxLength: 127
                     minLength: 3
@@ -424,6 +424,14 @@ spec:
                     - claimName
                     - path
                     type: object
+                  standby:
+                    description: |-
+                      If set, the store is a standby with this name, such as west. It follows the archive in objectStorage, and starts
+                      when kubectl kvs hand-over names it.
+                    maxLength: 32
+                    minLength: 1
+                    pattern: ^[a-z0-9][-a-z0-9]*$
+                    type: string
                   until:
                     description: |-
                       If set, the path of persistentVolumeClaim or objectStorage is the target of an archive, and the store is
@@ -440,11 +448,13 @@ spec:
                 - message: bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup
                   rule: '!has(self.backupRef) || !has(self.newest) || !self.newest'
                 - message: set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true
-                  rule: '!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || (has(self.newest) && self.newest)'
-                - message: bootstrap.fromStore needs bootstrap.newest or bootstrap.until
-                  rule: '!has(self.fromStore) || has(self.until) || (has(self.newest) && self.newest)'
+                  rule: '!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || has(self.standby) || (has(self.newest) && self.newest)'
+                - message: bootstrap.fromStore needs bootstrap.newest or bootstrap.until or bootstrap.standby
+                  rule: '!has(self.fromStore) || has(self.until) || has(self.standby) || (has(self.newest) && self.newest)'
                 - message: bootstrap.until reads an archive in persistentVolumeClaim or objectStorage; remove backupRef and newest
                   rule: '!has(self.until) || !has(self.backupRef) && !(has(self.newest) && self.newest)'
+                - message: bootstrap.standby follows an archive in objectStorage; set that, and remove until and newest
+                  rule: '!has(self.standby) || has(self.objectStorage) && !has(self.until) && !(has(self.newest) && self.newest)'
               cache:
                 description: |-
                   The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
@@ -1431,7 +1441,8 @@ spec:
               conditions:
                 description: |-
                   Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-                  ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, and with an archive also Archiving.
+                  ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, with an archive also Archiving,
+                  and as a standby also Following.
                 items:
                   properties:
                     lastTransitionTime:
@@ -1484,6 +1495,10 @@ spec:
                 - client
                 - peers
                 type: object
+              followedUntil:
+                description: Time of the last entry that a standby has applied.
+                format: date-time
+                type: string
               image:
                 description: Server image.
                 type: string
@@ -1661,7 +1676,7 @@ spec:
                     description: Directory of the backup on the volume or in the bucket.
                     type: string
                   point:
-                    description: With until, the point that was restored.
+                    description: With until or standby, the point that was restored.
                     type: string
                   sha256:
                     description: Verified SHA-256 of the backup. Unset if spec.bootstrap names a directory.
@@ -1670,6 +1685,9 @@ spec:
                     description: Number of shards in the backup. Unset for a backup without shards.
                     format: int32
                     type: integer
+                  standby:
+                    description: The value of spec.bootstrap.standby, if the store was handed over.
+                    type: string
                   until:
                     description: The value of spec.bootstrap.until, if path is the target of an archive.
                     type: string
@@ -1783,6 +1801,10 @@ spec:
           rule: '!has(self.spec.shardOf) || !has(self.spec.shards) && self.metadata.name.startsWith(self.spec.shardOf.name)'
         - message: shards can't be removed while other shards may have keys; set it to 1, and wait until status.shards.active is 1
           rule: has(self.spec.shards) || !has(oldSelf.spec.shards) || oldSelf.spec.shards == 1 && (!has(oldSelf.status) || !has(oldSelf.status.shards) || oldSelf.status.shards.active <= 1)
+        - message: bootstrap.standby can't be combined with shards; move a store with shards with bootstrap.until
+          rule: '!has(self.spec.bootstrap) || !has(self.spec.bootstrap.standby) || !has(self.spec.shards)'
+        - message: bootstrap.standby needs archive.target.objectStorage with the bucket and the path of bootstrap.objectStorage
+          rule: '!has(self.spec.bootstrap) || !has(self.spec.bootstrap.standby) || !has(self.spec.bootstrap.objectStorage) || has(self.spec.archive) && has(self.spec.archive.target.objectStorage) && self.spec.bootstrap.objectStorage.bucket == self.spec.archive.target.objectStorage.bucket && (has(self.spec.bootstrap.objectStorage.path) ? self.spec.bootstrap.objectStorage.path : self.metadata.name) == (has(self.spec.archive.target.objectStorage.path) ? self.spec.archive.target.objectStorage.path : self.metadata.name)'
         - message: bootstrap can't be removed before the restore is complete; wait until status.restored is set
           rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(oldSelf.status) && has(oldSelf.status.restored)
     selectableFields:

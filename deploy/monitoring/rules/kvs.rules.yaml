@@ -531,6 +531,15 @@ groups:
       description: '{{ $labels.store_namespace }}/{{ $labels.store }} has not served requests for 10 minutes. Run kubectl describe kvsstore for the reason.'
       runbook_url: docs/runbooks.md#kvsstorenotready
       summary: A store is unavailable.
+  - alert: KvsStandbyLate
+    expr: time() - max by (cluster, store_namespace, store) (kvs_operator_standby_timestamp_seconds) > 120
+    for: 3m
+    labels:
+      severity: warning
+    annotations:
+      description: The standby {{ $labels.store_namespace }}/{{ $labels.store }} is more than 5 minutes behind, or has no data. Run kubectl kvs doctor for the reason.
+      runbook_url: docs/runbooks.md#kvsstandbylate
+      summary: A standby lacks the latest writes.
   - alert: KvsStoreDegraded
     expr: max by (cluster, namespace) (kvs_operator_stores{state="degraded"}) > 0
     for: 15m

@@ -9,7 +9,8 @@ use std::time::Duration;
 use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
-use kvs_objects::archive::Until;
+use kvs_objects::archive::{TimelineId, Until};
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::shards::MAX_SHARDS;
 
 use super::data::DataCommand;
@@ -56,6 +57,11 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client restore --from monday --prefix cart: --replace\n  kvs-client restore --from s3://backups/orders --until 14:02 --key queue:mail --as restored:"
     )]
     Restore(LocalRestoreFlags),
+    /// Stop serving for good, and hand the store over to a standby that follows its archive
+    #[command(
+        after_help = "Examples:\n  kvs-client hand-over --to west\n  kvs-client hand-over --to west --force s3://backups/orders"
+    )]
+    HandOver(HandOverFlags),
     /// Give up the keys of a shard that has lost its data and has no backup, so that its slots are served again
     #[command(after_help = "Examples:\n  kvs-client forfeit --shard 1\n  kvs-client forfeit --shard 1 --yes")]
     Forfeit(ForfeitFlags),
@@ -155,6 +161,33 @@ pub(crate) struct ArchiveFlags {
     /// The time between two uploads. The writes of this time can be lost with all members
     #[arg(long, value_name = "TIME", default_value = "5s", env = "KVS_ARCHIVE_INTERVAL", value_parser = duration)]
     pub(crate) interval: Duration,
+}
+
+/// The arguments of `hand-over`.
+#[derive(Debug, Args)]
+pub(crate) struct HandOverFlags {
+    /// The name of the standby
+    #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TO")]
+    pub(crate) to: Successor,
+    /// The maximum time to wait for the archiver
+    #[arg(long, value_name = "TIME", default_value = "5m", env = "KVS_HAND_OVER_WAIT", value_parser = duration)]
+    pub(crate) wait: Duration,
+    /// The store is lost: print where its archive in DIR ends; needs no server
+    #[arg(long, value_name = "DIR", env = "KVS_HAND_OVER_FORCE")]
+    pub(crate) force: Option<PathBuf>,
+    /// With --force, accept the loss of the later writes, and end this timeline
+    #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TIMELINE", requires = "force",
+          value_parser = |name: &str| TimelineId::try_from(name.to_owned()))]
+    pub(crate) timeline: Option<TimelineId>,
+    /// With --force, the store, if the archive has several
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_HAND_OVER_FROM_STORE", requires = "force")]
+    pub(crate) from_store: Option<String>,
+    /// The store of the standby. The Job of `kubectl kvs` sets it
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_HAND_OVER_OWN_STORE", hide = true)]
+    pub(crate) own_store: Option<String>,
+    /// The file for the error of that Job
+    #[arg(long, value_name = "FILE", env = "KVS_HAND_OVER_TERMINATION_LOG", hide = true)]
+    pub(crate) termination_log: Option<PathBuf>,
 }
 
 /// The arguments of `forfeit`.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
 use kvs_objects::archive::time;
+use kvs_protocol::hand_over::Successor;
 
 use super::restore::KeyFlags;
 
@@ -83,6 +84,11 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest\n  kubectl kvs restore quickstart --in-place --until before-flush\n  kubectl kvs restore quickstart --key queue:mail --until 14:02 --as restored:"
     )]
     Restore(RestoreFlags),
+    /// Hand a store over to its standby in another cluster; with --force, let a standby replace a lost store
+    #[command(
+        after_help = "Examples:\n  kubectl kvs hand-over quickstart --to west\n  kubectl kvs hand-over quickstart --to west --force"
+    )]
+    HandOver(KubectlHandOverFlags),
     /// Restore the newest backup into a scratch store, verify it, and delete the scratch store
     #[command(after_help = "Examples:\n  kubectl kvs drill quickstart\n  kubectl kvs drill quickstart --claim backups")]
     Drill(DrillFlags),
@@ -123,6 +129,7 @@ impl KubectlCommand {
             Self::Restore(flags) => &flags.store,
             Self::History(flags) => &flags.store,
             Self::ReplaceVolumes(flags) => &flags.store,
+            Self::HandOver(flags) => &flags.store,
             Self::Drill(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
         };
@@ -307,6 +314,26 @@ pub(crate) struct RestoreFlags {
     pub(crate) size: Option<String>,
     #[command(flatten)]
     pub(crate) wait: WaitFlags,
+}
+
+/// The arguments of `kubectl kvs hand-over`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct KubectlHandOverFlags {
+    #[command(flatten)]
+    pub(crate) store: StoreFlags,
+    /// The name in the standby's spec.bootstrap.standby
+    #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TO")]
+    pub(crate) to: Successor,
+    /// In the standby's cluster: take over without the writes that the archive lacks; prints the loss and asks first
+    #[arg(long, env = "KVS_KUBECTL_HAND_OVER_FORCE", value_parser = BoolishValueParser::new())]
+    pub(crate) force: bool,
+    /// With --force, don't ask
+    #[arg(long, env = "KVS_HAND_OVER_YES", value_parser = BoolishValueParser::new(), requires = "force")]
+    pub(crate) yes: bool,
+    /// The maximum time to wait for each step
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, env = "KVS_KUBECTL_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
 }
 
 /// The arguments of `drill`.

@@ -140,7 +140,7 @@ fn print(backups: &[Listed], output: Output) -> Result<(), Error> {
 }
 
 /// The values of the field `name` in the lines of a log.
-fn objects<T: serde::de::DeserializeOwned>(log: &str, name: &str) -> Vec<T> {
+pub(super) fn objects<T: serde::de::DeserializeOwned>(log: &str, name: &str) -> Vec<T> {
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     lines.filter_map(|line| T::deserialize(line.get(name)?).ok()).collect()
 }

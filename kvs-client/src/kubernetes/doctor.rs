@@ -22,8 +22,8 @@ use serde_json::{Value, json};
 
 use super::collect::{Collected, PART_LIMIT};
 use super::finding::Finding;
-use super::in_place;
 use super::shards::further;
+use super::{in_place, standby};
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
 use crate::connection::store::secrets::NamedSecrets;
@@ -83,7 +83,8 @@ fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
 /// Whether a store with several members has failed to serve, although it should.
 fn is_down(store: &Value) -> bool {
     let has = |name, holds| Condition::find(store, name).is_some_and(|found| found.holds == holds);
-    member_count(store) > 1 && !wants_hibernation(store) && has("Available", false) && has("Degraded", true)
+    let should_serve = !wants_hibernation(store) && standby::name(store).is_none();
+    member_count(store) > 1 && should_serve && has("Available", false) && has("Degraded", true)
 }
 
 /// Whether the members should not run.
@@ -104,6 +105,8 @@ fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
     Condition::find(store, "Available").filter(|available| available.holds)?;
     let next = match archiving.reason.as_str() {
         "StoreReplaced" | "ArchiveHalted" => id.plugin("backups"),
+        // The condition Degraded has this reason too.
+        "HandedOver" => return None,
         "TokenUnusable" => create_token(store, id),
         _ => id.kubectl(&format!("logs deployment/{}-archiver", id.name)),
     };
@@ -160,6 +163,10 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "LogCorrupted" => (reason, after_corruption(store, id)),
         "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
         "BackupDamaged" => (reason, id.kubectl("get kvsbackups")),
+        "HandedOver" => (reason, id.plugin("backups")),
+        "StandbyLate" | "StandbyFailing" => {
+            (reason, id.kubectl(&format!("logs {}-0 --container kvs-restore", id.name)))
+        }
         "MajorityLost" => (reason, id.plugin("recover")),
         "MemberUnreachable" | "NoLeader" | "Stalled" => (reason, id.plugin("logs")),
         "MembersSecretMissing" => (reason, members::restart_all(store, id)),
@@ -260,7 +267,7 @@ fn other_volumes(store: &Value, id: &StoreName) -> Option<Finding> {
 
 /// Detects a store that is not Ready for an unknown reason.
 fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
-    let why = Condition::ready(store).err()?;
+    let why = Condition::ready(store).err().filter(|_| !standby::keeps_up(store))?;
     let is_changing = Condition::find(store, "Progressing").is_some_and(|progressing| progressing.holds);
     let description = if is_changing {
         "the store is changing, and not Ready yet"
@@ -331,6 +338,7 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
     }
     let archiving = Condition::find(&collected.store, "Archiving").filter(|archiving| archiving.holds);
     lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));
+    lines.extend(standby::line(&collected.store));
     lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));
     lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
     // Several servers may have failed in the same way.

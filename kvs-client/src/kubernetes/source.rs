@@ -165,7 +165,8 @@ pub(super) async fn lack(cluster: &Cluster, store: &Value) -> Option<String> {
 /// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns what the
 /// archive lacks if it is late or has a problem.
 async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<String> {
-    let archiving = Condition::find(store, "Archiving").filter(|found| found.reason != "Hibernated")?;
+    let archiving = Condition::find(store, "Archiving")
+        .filter(|found| !matches!(&found.reason[..], "Hibernated" | "HandedOver"))?;
     let reported = (!archiving.holds).then(|| format!("the archive is not current ({})", archiving.summary()));
     let members = store["status"]["members"].as_array().into_iter().flatten();
     let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
@@ -195,7 +196,7 @@ async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Op
 }
 
 /// Whether the archiver has no ready pod. For a minute, its last report can't be told from that of an idle store.
-async fn is_archiver_down(cluster: &Cluster, store: &Value) -> bool {
+pub(super) async fn is_archiver_down(cluster: &Cluster, store: &Value) -> bool {
     let pods = cluster.pods(&format!("kvs.aryavarth.io/archiver={}", name_of(store))).await;
     pods.is_ok_and(|pods| !pods.iter().any(|pod| Condition::find(pod, "Ready").is_some_and(|ready| ready.holds)))
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::doctor::from_status;
-use super::{in_place, shards};
+use super::{in_place, shards, standby};
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, Condition, STORE, name_of};
 use crate::error::Error;
@@ -38,7 +38,7 @@ fn next(store: &Value, id: &StoreName) -> String {
     let needs_action = Condition::find(store, "Archiving").is_some_and(|found| !found.holds)
         || has_reason("Archiving", "StoreReplaced")
         || has_reason("StorageResized", "GrowthRefused");
-    if Condition::ready(store).is_ok() && !needs_action {
+    if Condition::ready(store).is_ok() && !needs_action || standby::keeps_up(store) {
         return "nothing".to_owned();
     }
     from_status(store, id).into_iter().next().map_or_else(|| id.plugin("doctor"), |cause| cause.next)
@@ -68,6 +68,7 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
         None => format!("restored from the backup {path}"),
     });
     lines.extend(in_place::latest(store).map(|restore| restore.summary()).or(bootstrap));
+    lines.extend(standby::line(store));
     lines.extend(shards::lines(store));
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");

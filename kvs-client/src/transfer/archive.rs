@@ -8,6 +8,7 @@
 
 mod base;
 mod claim;
+pub(crate) mod hand_over;
 mod members;
 mod page;
 mod progress;

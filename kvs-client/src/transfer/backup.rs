@@ -8,7 +8,7 @@ pub(crate) mod archived;
 mod bucket;
 pub(super) mod directory;
 mod existing;
-mod job;
+pub(super) mod job;
 pub(crate) mod list;
 mod partial;
 mod shards;

@@ -62,6 +62,18 @@ const PANELS: &[Panel] = &[
             "Which stores are unavailable, and for how long?",
         )
     },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Lag of standby stores",
+            Seconds,
+            &[(
+                "clamp_min(time() - max by (store_namespace, store) (kvs_operator_standby_timestamp_seconds{S} > 0), 0)",
+                "{{store_namespace}}/{{store}}",
+            )],
+            "How far is a standby behind?",
+        )
+    },
     lines(
         "Reconciles",
         Rate,

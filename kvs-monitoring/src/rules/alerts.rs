@@ -843,6 +843,16 @@ pub const ALERTS: &[Alert] = &[
         ],
     },
     Alert {
+        name: "KvsStandbyLate",
+        severity: Ticket,
+        by: StoreOfOperator,
+        expression: "time() - max by (%storeOfOperator) (kvs_operator_standby_timestamp_seconds) > #120",
+        wait: "3m",
+        summary: "A standby lacks the latest writes.",
+        description: "The standby {{ $labels.store_namespace }}/{{ $labels.store }} is more than 5 minutes behind, or has no data. Run kubectl kvs doctor for the reason.",
+        with: &["KvsArchiveLate"],
+    },
+    Alert {
         name: "KvsStoreDegraded",
         severity: Ticket,
         by: Installation,

@@ -38,7 +38,7 @@ const EXTRA_FAULT_TIME: Duration = Duration::from_secs(20);
 /// Alerts whose rules cover hours or days. Even with scaled durations, they take minutes to resolve.
 const LONG_RANGE_ALERTS: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
 /// Alerts about operators and missing targets. The operator test below and targets.rs cover them.
-const NON_SERVER_ALERTS: [&str; 13] = [
+const NON_SERVER_ALERTS: [&str; 14] = [
     "KvsMetricsAbsent",
     "KvsStoreUnwatched",
     "KvsOperatorDown",
@@ -48,6 +48,7 @@ const NON_SERVER_ALERTS: [&str; 13] = [
     "KvsOperatorStoresFailing",
     "KvsStoreNotReady",
     "KvsStoreDegraded",
+    "KvsStandbyLate",
     "KvsOperatorWatchErrors",
     "KvsBackupFailed",
     "KvsBackupStoreReplaced",
@@ -407,6 +408,11 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
     elsewhere.gives_leases(true);
     expect(&["KvsOperatorTwoLeaders"]);
     other.kill();
+    expect(&[]);
+
+    kubernetes.has_late_standby("orders");
+    expect(&["KvsStandbyLate"]);
+    kubernetes.has_stores(&[]);
     expect(&[]);
 
     if is_full() {

@@ -94,6 +94,13 @@ impl Kubernetes {
         self.has("kvsstores", [object("KvsStore", name, &json!({}), &status)].into_iter());
     }
 
+    /// Replaces all stores with one standby that has lost access to its bucket.
+    pub fn has_late_standby(&self, name: &str) {
+        let conditions = [condition("Following", "False", "StandbyFailing")];
+        let status = json!({ "conditions": conditions, "followedUntil": time_of("10 minutes ago") });
+        self.has("kvsstores", [object("KvsStore", name, &json!({}), &status)].into_iter());
+    }
+
     /// Replaces all backups with failed backups of the given names.
     pub fn has_failed_backups(&self, names: &[&str]) {
         let condition = json!({

@@ -47,16 +47,54 @@ impl Catalogue {
 
     /// Leaves out the timelines of other stores. The error tells the user how to name a store.
     pub fn of_store(self, wanted: Wanted<'_>) -> Result<Self, String> {
-        let owners: BTreeSet<&str> = self.timelines.values().filter_map(Timeline::store).collect();
+        let mut owners = self.stores();
+        if let Wanted::Named(name) | Wanted::Own(Some(name)) = wanted {
+            owners.extend(self.timelines.values().filter_map(Timeline::store).find(|known| *known == name));
+        }
         Ok(self.named(choose_owner(&owners, wanted)?))
     }
 
     /// The timelines that may be of this store. Only two names tell two stores apart.
     #[must_use]
     pub fn named(&self, store: Option<&str>) -> Self {
+        self.continued_by(store, None)
+    }
+
+    /// Like [`named`](Self::named), for a store whose data ended with this group and index when it was restored.
+    #[must_use]
+    pub fn continued_by(&self, store: Option<&str>, parent: Option<(u64, u64)>) -> Self {
         let mut own = self.clone();
-        own.timelines.retain(|_, timeline| timeline.store().zip(store).is_none_or(|(one, other)| one == other));
+        if let Some(store) = store {
+            let names = self.aliases([store].into_iter().chain(parent.and_then(|it| self.giver(it))).collect());
+            own.timelines.retain(|_, timeline| timeline.store().is_none_or(|name| names.contains(name)));
+        }
         own
+    }
+
+    /// One name for each store that has any.
+    #[must_use]
+    pub fn stores(&self) -> BTreeSet<&str> {
+        let names = self.timelines.values().filter_map(Timeline::store);
+        names.filter_map(|name| self.aliases([name].into()).pop_first()).collect()
+    }
+
+    /// Adds the other names of a store. It gets a new one when it is handed over to another namespace.
+    fn aliases<'a>(&'a self, mut names: BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+        let link = |timeline: &'a Timeline| {
+            let (parent, index) = timeline.begin.as_ref()?.parent?;
+            Some([timeline.store()?, self.giver((parent.group, index))?])
+        };
+        let links: Vec<_> = self.timelines.values().filter_map(link).collect();
+        while let Some(link) = links.iter().find(|[one, other]| names.contains(one) != names.contains(other)) {
+            names.extend(link);
+        }
+        names
+    }
+
+    /// The name of the store that was handed over at an entry.
+    fn giver(&self, (group, index): (u64, u64)) -> Option<&str> {
+        let mut of_group = self.timelines.values().filter(|timeline| timeline.id.group == group);
+        of_group.find(|timeline| timeline.hand_over().is_some_and(|it| it.index == index))?.store()
     }
 
     /// The history of a shard.
@@ -98,7 +136,7 @@ impl Catalogue {
         let begin = self.unless_damaged(&directory.begin(), read_json(&directory.begin()))?;
         (timeline.is_begin_damaged, timeline.begin) = (begin.is_none(), begin.flatten());
         let end = self.unless_damaged(&directory.end(), read_json(&directory.end()))?;
-        timeline.end = end.unwrap_or_else(|| Some(Default::default()));
+        end.unwrap_or_else(|| Some(Default::default())).into_iter().for_each(|end| timeline.add(Item::End(end)));
         Ok(timeline)
     }
 
@@ -171,7 +209,7 @@ fn read_any<T: DeserializeOwned>(copies: &[Location]) -> io::Result<Option<T>> {
 }
 
 /// Reads a small object; `None` if it is missing.
-fn read_json<T: DeserializeOwned>(object: &Location) -> io::Result<Option<T>> {
+pub(super) fn read_json<T: DeserializeOwned>(object: &Location) -> io::Result<Option<T>> {
     match object.read(MAX_RECORD_BYTES) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         text => Ok(Some(serde_json::from_slice(&text?)?)),

@@ -3,6 +3,7 @@
 //! Invariant: if two points are plausible, none is chosen. The refusal names each in a form that `--until` takes.
 
 use kvs_protocol::archive::{Base, Event, Flush};
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::termination::Refusal;
 
 use super::catalogue::Catalogue;
@@ -31,6 +32,8 @@ pub struct Point {
     pub may_move: bool,
     /// The last time of the present data in the archive.
     pub end: Option<u64>,
+    /// The standby to which the timeline of the point was handed over.
+    pub successor: Option<Successor>,
     /// The shards that own slots.
     pub parts: Vec<Part>,
 }
@@ -130,7 +133,8 @@ impl Resolver<'_> {
             Some(last) => Until::BeforeFlush(Some(last.at)),
             None => self.check_time(at).map_or(Until::LatestBy(at), |()| Until::Time(at)),
         };
-        Ok(Point { at, until, flush, may_move, end: self.catalogue.end(), parts })
+        let successor = parts.first().and_then(|part| self.catalogue.timelines[&part.timeline].end?.to);
+        Ok(Point { at, until, flush, may_move, end: self.catalogue.end(), successor, parts })
     }
 
     /// Refuses a time that has two states, or that may be of another store.
@@ -153,6 +157,11 @@ impl Resolver<'_> {
     fn latest(&self) -> Result<u64, Refused> {
         let last = self.catalogue.histories().filter_map(|history| history.last()).map(Timeline::last_time).max();
         let at = self.catalogue.latest().ok_or_else(|| self.uncovered(last.unwrap_or(0)))?;
+        let lacks_end = |it: &Timeline| it.hand_over().map(|end| end.index) > it.runs.last().map(|run| run.last);
+        if self.catalogue.history(0).last().is_some_and(lacks_end) {
+            let time = self.zone.exact(at);
+            return Err(self.missing(&format!("it lacks the last entries before its hand-over, and ends at {time}")));
+        }
         self.catalogue.last_break().map_or(Ok(at), |found| Err(self.choices(&found, Until::LatestBy(at))))
     }
 

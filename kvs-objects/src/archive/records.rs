@@ -1,8 +1,9 @@
 //! Defines the objects `BEGIN` and `END`, which link the timelines of a shard.
 
+use kvs_protocol::hand_over::{HandOver, Successor};
 use serde::{Deserialize, Serialize};
 
-use super::layout::TimelineId;
+use super::layout::{ObjectName, TimelineId};
 
 /// What a timeline continues. It is written before all other objects of the timeline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,11 +63,31 @@ impl Start {
     }
 }
 
-/// Tells the archiver of a timeline that it has lost the path.
+/// Tells the archiver of a timeline that it has lost the path. It is never replaced.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
     /// The last entry of the timeline.
     pub index: u64,
     /// The timeline that has taken over.
     pub successor: Option<TimelineId>,
+    /// The standby to which a user has handed the store over. Entries after `index` then don't count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<Successor>,
+    /// With `to`, the time of the object that ends with `index`.
+    #[serde(default)]
+    pub at: u64,
+}
+
+impl End {
+    /// Hands a store over after a run of its log.
+    #[must_use]
+    pub const fn after(run: ObjectName, to: Successor) -> Self {
+        Self { index: run.last, successor: None, to: Some(to), at: run.at }
+    }
+
+    /// `None` if the timeline has only lost its path.
+    #[must_use]
+    pub fn hand_over(&self) -> Option<HandOver> {
+        self.to.map(|to| HandOver { to, index: self.index })
+    }
 }

@@ -4,6 +4,7 @@
 use std::ops::Range;
 
 use kvs_protocol::archive::{Base, Event, Lead, MAX_LAG_MS, Mark};
+use kvs_protocol::hand_over::HandOver;
 use kvs_protocol::shards::Slots;
 
 use super::layout::{ObjectName, TimelineId};
@@ -20,6 +21,8 @@ pub struct Timeline {
     pub(super) is_begin_damaged: bool,
     /// `None` until another timeline takes over.
     pub end: Option<End>,
+    /// The number of entries that were archived after a hand-over, and that no restore applies.
+    pub dropped_entries: u64,
     /// The stretches of the log, oldest first. There is a hole between any two.
     pub runs: Vec<Run>,
     /// The marks, in the order of their entries.
@@ -85,6 +88,26 @@ impl Timeline {
                 }
                 self.marks.insert(self.marks.partition_point(|known| known.index <= mark.index), mark);
             }
+        }
+        self.cut_at_hand_over();
+    }
+
+    /// Where the store was handed over, if it was.
+    #[must_use]
+    pub fn hand_over(&self) -> Option<HandOver> {
+        self.end?.hand_over()
+    }
+
+    /// Leaves out what the archiver has uploaded during a forced hand-over.
+    fn cut_at_hand_over(&mut self) {
+        let Some(End { index, at, to: Some(_), .. }) = self.end else { return };
+        let last = self.runs.last().map_or(0, |run| run.last);
+        self.dropped_entries = self.dropped_entries.max(last.saturating_sub(index));
+        self.runs.retain(|run| run.first <= index);
+        self.marks.retain(|mark| mark.index <= index);
+        if let Some(run) = self.runs.last_mut().filter(|run| run.last >= index) {
+            // No entry follows, so the run covers the time of its last entry too.
+            (run.last, run.at) = (index, at.saturating_add(1));
         }
     }
 

@@ -1,6 +1,7 @@
 //! Writes the objects of a timeline. A file is complete and durable, or absent.
 
 use std::fs::{self, File};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::Path;
@@ -8,9 +9,12 @@ use std::path::Path;
 use kvs_protocol::archive::{Event, Mark, Page};
 use serde_json::json;
 
+use super::catalogue::read_json;
 use super::layout::{Directory, MarkKind, ObjectName};
 use super::log::LogWriter;
+use super::records::End;
 use super::timeline::{Item, Timeline};
+use crate::error::is_outage;
 use crate::location::Location;
 
 /// Only the owner can read a file, like the data files of a server.
@@ -21,12 +25,33 @@ impl Directory {
     pub fn put(&self, item: &Item) -> io::Result<()> {
         let (objects, content) = match item {
             Item::Begin(begin) => (vec![self.begin()], json!(begin)),
-            Item::End(end) => (vec![self.end()], json!(end)),
+            Item::End(end) => return self.finish(*end).map(drop),
             Item::Lead(lead) => (self.mark(lead.index, MarkKind::Clock), json!(lead)),
             Item::Mark(mark) => (self.mark(mark.index, MarkKind::of(&mark.event)), json!(mark)),
             Item::Object(..) => return Err(io::ErrorKind::InvalidInput.into()),
         };
         objects.iter().try_for_each(|object| put(object, format!("{content}\n").into_bytes()))
+    }
+
+    /// Reads the object `END`; `None` while the timeline goes on.
+    pub fn read_end(&self) -> io::Result<Option<End>> {
+        read_json(&self.end())
+    }
+
+    /// Ends the timeline, unless it has ended. Returns the end that holds.
+    pub fn finish(&self, end: End) -> io::Result<End> {
+        // Some services ignore the condition of a write.
+        if let Some(earlier) = self.read_end()? {
+            return Ok(earlier);
+        }
+        let bytes = format!("{}\n", json!(end)).into_bytes();
+        match create(&self.end(), bytes.clone()) {
+            Err(error) if is_outage(&error) => return Err(error),
+            // The service has no conditional writes, or the file system has no links.
+            Err(_) if self.read_end()?.is_none() => put(&self.end(), bytes)?,
+            _ => {}
+        }
+        self.read_end()?.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     /// Writes the marks of a page that `timeline` lacks, and then its object. `after` is the index and the time of the
@@ -63,6 +88,17 @@ impl Directory {
         items.push(item);
         Ok(items)
     }
+}
+
+/// Writes an object, and fails if it exists.
+fn create(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
+    let path = match location {
+        Location::Local(path) => std::path::absolute(path)?,
+        Location::Remote(object) => return object.bucket.create(&object.key, bytes),
+    };
+    let own = path.with_added_extension(RandomState::new().hash_one(&path).to_string());
+    put(&Location::Local(own.clone()), bytes)?;
+    fs::hard_link(&own, &path).and(fs::remove_file(&own)).and_then(|()| settle(&path))
 }
 
 fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {

@@ -18,14 +18,17 @@ use super::object_storage::ObjectStorage;
     "bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup"
 ))]
 #[x_kube(validation = Rule::new(
-    "!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || (has(self.newest) && self.newest)"
+    "!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || has(self.standby) || (has(self.newest) && self.newest)"
 ).message("set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true"))]
-#[x_kube(validation = Rule::new("!has(self.fromStore) || has(self.until) || (has(self.newest) && self.newest)").message(
-    "bootstrap.fromStore needs bootstrap.newest or bootstrap.until"
+#[x_kube(validation = Rule::new("!has(self.fromStore) || has(self.until) || has(self.standby) || (has(self.newest) && self.newest)").message(
+    "bootstrap.fromStore needs bootstrap.newest or bootstrap.until or bootstrap.standby"
 ))]
 #[x_kube(validation = Rule::new("!has(self.until) || !has(self.backupRef) && !(has(self.newest) && self.newest)").message(
     "bootstrap.until reads an archive in persistentVolumeClaim or objectStorage; remove backupRef and newest"
 ))]
+#[x_kube(validation = Rule::new(
+    "!has(self.standby) || has(self.objectStorage) && !has(self.until) && !(has(self.newest) && self.newest)"
+).message("bootstrap.standby follows an archive in objectStorage; set that, and remove until and newest"))]
 pub struct Bootstrap {
     /// A KvsBackup in the same namespace. The store starts when the backup is complete and restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,7 +58,13 @@ pub struct Bootstrap {
     ).message("until must be latest, before-flush, or a date and a time with its zone, such as 2026-03-01T14:02:00Z"))]
     pub until: Option<String>,
 
-    /// With newest or until, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+    /// If set, the store is a standby with this name, such as west. It follows the archive in objectStorage, and starts
+    /// when kubectl kvs hand-over names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32), regex(pattern = r"^[a-z0-9][-a-z0-9]*$"))]
+    pub standby: Option<String>,
+
+    /// With newest, until or standby, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
     /// several other stores, or of a store with this name in another namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 127), regex(pattern = r"^[a-z0-9][-a-z0-9]*/[a-z0-9][-a-z0-9]*$"))]
@@ -92,4 +101,23 @@ pub struct BackupDirectory {
 pub(super) fn removal_rule() -> Rule {
     Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(oldSelf.status) && has(oldSelf.status.restored)")
         .message("bootstrap can't be removed before the restore is complete; wait until status.restored is set")
+}
+
+/// Shards would need one end for all their logs.
+pub(super) fn standby_shards_rule() -> Rule {
+    Rule::new("!has(self.spec.bootstrap) || !has(self.spec.bootstrap.standby) || !has(self.spec.shards)")
+        .message("bootstrap.standby can't be combined with shards; move a store with shards with bootstrap.until")
+}
+
+/// Without a timeline after the hand-over, a recreated standby would start from that hand-over again.
+pub(super) fn standby_archive_rule() -> Rule {
+    let (source, target) = ("self.spec.bootstrap.objectStorage", "self.spec.archive.target.objectStorage");
+    let [from, to] = [source, target].map(|it| format!("(has({it}.path) ? {it}.path : self.metadata.name)"));
+    Rule::new(format!(
+        "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.standby) || !has({source}) || \
+         has(self.spec.archive) && has({target}) && {source}.bucket == {target}.bucket && {from} == {to}"
+    ))
+    .message(
+        "bootstrap.standby needs archive.target.objectStorage with the bucket and the path of bootstrap.objectStorage",
+    )
 }

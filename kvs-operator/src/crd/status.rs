@@ -19,7 +19,8 @@ pub struct KvsStoreStatus {
     pub observed_generation: Option<i64>,
 
     /// Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-    /// ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, and with an archive also Archiving.
+    /// ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, with an archive also Archiving,
+    /// and as a standby also Following.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
@@ -63,6 +64,11 @@ pub struct KvsStoreStatus {
     /// The backup from which the store was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+
+    /// Time of the last entry that a standby has applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub followed_until: Option<String>,
 
     /// The latest restore in place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,7 +156,10 @@ pub struct Restored {
     /// The value of spec.bootstrap.until, if path is the target of an archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// With until, the point that was restored.
+    /// The value of spec.bootstrap.standby, if the store was handed over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<String>,
+    /// With until or standby, the point that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,
     /// Number of shards in the backup. Unset for a backup without shards.

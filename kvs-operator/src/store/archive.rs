@@ -20,7 +20,7 @@ use super::group::View;
 use super::observe::Observed;
 use super::part::Part;
 use super::validate::ValidStore;
-use super::{bucket, target};
+use super::{bucket, hand_over, target};
 use crate::crd::Archive;
 use crate::error::Error;
 use crate::names;
@@ -61,6 +61,9 @@ pub(super) async fn reconcile(
         _ if archive.is_none() => return Ok(Part::default()),
         _ if !store.is_running() => ConditionValue::no("Hibernated", "No member runs, so there is nothing to archive"),
         Some(problem) => ConditionValue::because_of(&problem).warn(),
+        None if hand_over::standby_name(store, observed).is_some() => {
+            ConditionValue::no("Standby", "The archiver starts after the hand-over")
+        }
         None => match condition(store, evidence.views.values()) {
             value if value.is_true() => value,
             value => unusable_token(cluster, store).await.unwrap_or(value),
@@ -174,6 +177,9 @@ fn condition<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> C
         return ConditionValue::no("NoBase", message);
     };
     let Progress { range_ms, gaps, last_gap_ms, problem, is_halted, former_data_ms, .. } = report.clone();
+    if let Some(end) = report.handed_over {
+        return ConditionValue::no("HandedOver", format!("The archive was handed over to {}", end.to));
+    }
     if is_halted {
         let message = format!("The present data can't be restored; {}", problem.unwrap_or_else(logs));
         return ConditionValue::no("ArchiveHalted", message).warn();

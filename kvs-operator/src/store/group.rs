@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::archive::Progress;
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::status::{Member, Replication, Role, Unreachable};
 use serde::Deserialize;
 
@@ -57,18 +58,30 @@ pub(super) struct View {
     /// The last report of the archiver, and whether the archive was late when the member responded.
     pub(super) archive: Option<Progress>,
     pub(super) is_archive_late: bool,
+    /// The standby to which the store was handed over.
+    pub(super) sealed_for: Option<Successor>,
 }
 
 impl View {
     pub(super) fn new(report: Replication, has_keys: bool) -> Self {
         let Replication {
-            role, leader, term, last_entry, spare_members, members, unreachable, problem, archive, ..
+            role,
+            leader,
+            term,
+            last_entry,
+            spare_members,
+            members,
+            unreachable,
+            problem,
+            archive,
+            sealed_for,
+            ..
         } = report;
         let member = |Member { address, votes, missing_entries }| GroupMember { address, votes, missing_entries };
         let group = Group { leader, spare_members, members: members.into_iter().map(member).collect() };
         let now = Timestamp::now().as_millisecond().cast_unsigned();
         let is_archive_late = archive.as_ref().is_some_and(|archive| archive.fault(now).is_some());
-        Self { group, role, term, last_entry, unreachable, problem, has_keys, archive, is_archive_late }
+        Self { group, role, term, last_entry, unreachable, problem, has_keys, archive, is_archive_late, sealed_for }
     }
 
     pub(super) fn has_leader(&self) -> bool {
@@ -90,7 +103,7 @@ impl View {
         let archive = self.archive.as_ref().map(|it| {
             (it.range_ms.map(|(start, _)| start), it.gaps, it.problem.is_some(), it.is_halted, it.former_data_ms)
         });
-        (self.group.outline(), causes, archive, self.is_archive_late)
+        (self.group.outline(), causes, archive, self.is_archive_late, self.sealed_for)
     }
 }
 

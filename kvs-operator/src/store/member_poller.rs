@@ -27,6 +27,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
+use kvs_protocol::hand_over::Following;
 use kvs_protocol::shards::Status as ShardsReport;
 use kvs_protocol::status::Status;
 use tokio::net::TcpStream;
@@ -365,6 +366,12 @@ impl MemberPoller {
         // The map is consistent between any two calls, so it is usable after a panic in another thread.
         self.members.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Polls the init container of a standby; `None` if it does not respond.
+pub(super) async fn poll_standby(store: &KvsStore, pod: &Pod) -> Option<Following> {
+    let name = store.name_on_volumes();
+    tokio::time::timeout(RESPONSE_LIMIT, status(address(pod)?, &name, RESPONSE_LIMIT)).await.ok()?.ok()?.standby
 }
 
 /// Whether a pod is ready, or is a running member of a group.

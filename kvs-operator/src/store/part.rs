@@ -8,7 +8,7 @@ use crate::runtime::condition::ConditionValue;
 /// The time until the next reconcile while a part waits for something that no watch reports.
 pub(super) const RETRY: Duration = Duration::from_secs(10);
 
-/// What the archive, the tokens or a restore in place add to the status. The default adds nothing.
+/// What the archive, the tokens, a hand-over or a restore in place add to the status. The default adds nothing.
 #[derive(Default)]
 pub(super) struct Part {
     /// The type and the value of its own condition.

@@ -13,7 +13,7 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, EnvVar, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
-use kvs_protocol::config::AWAIT_MEMBERS_VARIABLE;
+use kvs_protocol::config::{ADMIN_PORT, AWAIT_MEMBERS_VARIABLE};
 use kvs_protocol::termination::TerminationMessage;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -149,7 +149,7 @@ impl BootstrapSource {
 
     /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket.
     pub(super) fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
-        let Bootstrap { persistent_volume_claim, object_storage, newest, until, .. } = bootstrap;
+        let Bootstrap { persistent_volume_claim, object_storage, newest, until, standby, .. } = bootstrap;
         let (claim_name, path) = match (persistent_volume_claim.clone(), object_storage) {
             (Some(BackupDirectory { claim_name, path }), _) => (claim_name, path),
             (None, Some(storage)) => (String::new(), storage.path.as_deref().unwrap_or(store).to_owned()),
@@ -157,7 +157,8 @@ impl BootstrapSource {
             (None, None) => return Self::None,
         };
         let (object_storage, newest) = (object_storage.as_ref().map(without_path), newest.filter(|newest| *newest));
-        let source = Restored { claim_name, path, object_storage, newest, until: until.clone(), ..Restored::default() };
+        let (until, standby) = (until.clone(), standby.clone());
+        let source = Restored { claim_name, path, object_storage, newest, until, standby, ..Restored::default() };
         Self::unless_restored(source, restored)
     }
 
@@ -203,7 +204,7 @@ impl BootstrapSource {
         let mut template = spec.template.clone();
         add_container(&mut template, store, source);
         if matches!(self, Self::Backup(_)) {
-            hold_server(&mut template, store);
+            hold_server(&mut template, store, source);
         }
         let has_identity = source.object_storage.as_ref().is_some_and(|storage| storage.service_account_name.is_some());
         if matches!(self, Self::Backup(_)) || !has_identity && is_in_use(source, &template, live, pods) {
@@ -349,6 +350,18 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
         Container { volume_mounts: Some(mounts), ..store.base_container(RESTORE_CONTAINER, command(store, source)) };
     if let Some(storage) = &source.object_storage {
         bucket::grant(storage, &mut container, template);
+        if source.standby.is_some() {
+            // A standby runs for longer than its keys last.
+            let mut own = PodSpec { containers: vec![container], ..PodSpec::default() };
+            bucket::mount_keys(storage, &mut own);
+            template
+                .spec
+                .get_or_insert_default()
+                .volumes
+                .get_or_insert_default()
+                .extend(own.volumes.unwrap_or_default());
+            container = own.containers.remove(0);
+        }
         let annotations = template.metadata.get_or_insert_default().annotations.get_or_insert_default();
         annotations.insert(RESTORING.to_owned(), json!(source).to_string());
     } else {
@@ -357,12 +370,12 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
     template.spec.get_or_insert_default().init_containers.get_or_insert_default().insert(0, container);
 }
 
-/// Keeps the first of several members from serving the restored data alone, if the operator will replace its pod.
-fn hold_server(template: &mut PodTemplateSpec, store: &ValidStore) {
+/// Keeps the first of several members from serving the restored data alone, if the operator will replace its pod. A
+/// standby always waits, because a server without a group forgets which timeline its data continues.
+fn hold_server(template: &mut PodTemplateSpec, store: &ValidStore, source: &Restored) {
     let update = store.spec.update;
-    if store.spec.replicas == 1
-        || (update.strategy, update.rollout) != (UpdateStrategy::LeaderLast, RolloutMode::Active)
-    {
+    let is_replaced = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
+    if source.standby.is_none() && (store.spec.replicas == 1 || !is_replaced) {
         return;
     }
     let mut containers = template.spec.iter_mut().flat_map(|pod| &mut pod.containers);
@@ -388,6 +401,8 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
     command.extend(source.newest.map(|_| "--newest"));
     command.extend(source.until.iter().flat_map(|until| ["--until", until]));
+    let admin = format!("0.0.0.0:{ADMIN_PORT}");
+    command.extend(source.standby.iter().flat_map(|name| ["--standby", name, "--admin-addr", &admin]));
     if let Some(other) = store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_deref()) {
         command.extend(["--from-store", other]);
     }

@@ -18,7 +18,7 @@ use kvs_protocol::config::CLIENT_PORT;
 
 pub use changes::change_events;
 
-use progress::{HIBERNATED, Progress, Stage, WAITING_FOR_DELETION};
+use progress::{HIBERNATED, Progress, STANDBY, Stage, WAITING_FOR_DELETION};
 use rollout::Rollout;
 use stall::Stall;
 
@@ -107,6 +107,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
         tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
         storage: Some(storage_status(valid.map_or(&store.spec, |valid| &valid.spec), observed)),
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
+        followed_until: None,
         restore_in_place: store.status.as_ref().and_then(|status| status.restore_in_place.clone()),
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
         shards: valid.map_or_else(|| store.status.as_ref()?.shards.clone(), |_| shards.status.clone()),
@@ -148,7 +149,7 @@ fn conditions<'a>(
     let evidence = if is_former_leaving { &no_evidence } else { evidence };
     let fault = fault(input, own, evidence, cause.as_ref(), pending(input, rollout, &work));
     let fault = parts.iter().find_map(|part| part.fault.clone()).or(fault);
-    let (fault, work) = (fault.or_else(|| shards.fault.clone()), work.or_waiting(shards));
+    let (fault, work) = (fault.or_else(|| shards.fault.clone()), work.or_waiting(shards).or_following(parts));
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
@@ -166,7 +167,7 @@ fn conditions<'a>(
         }
         _ if !accepted.is_true() => ConditionValue::no(accepted.reason, accepted.message.clone()),
         Some(fault) => ConditionValue::because_of(fault),
-        None if progress.reason == HIBERNATED && store.is_ready_when_hibernated() => {
+        None if [HIBERNATED, STANDBY].contains(&progress.reason) && store.is_ready_when_hibernated() => {
             ConditionValue::yes(progress.reason, progress.message.clone()).inform(Trigger::Changed)
         }
         None if progress.has_event => {

@@ -43,6 +43,7 @@ pub struct Metrics {
     /// The number of stores by state, updated for each scrape.
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
+    standbys: IntGaugeVec,
     /// Counts the stores. This field is set when the KvsStore watch starts. A scrape performs no I/O while it holds the
     /// lock.
     store_collector: OnceLock<Mutex<StoreCollector>>,
@@ -73,6 +74,7 @@ impl Metrics {
             objects_in_backoff: gauges(&registry, &catalogue::OBJECTS_IN_BACKOFF)?.with_label_values::<&str>(&[]),
             stores: gauges(&registry, &catalogue::STORES)?,
             store_not_ready: gauges(&registry, &catalogue::STORE_NOT_READY)?,
+            standbys: gauges(&registry, &catalogue::STANDBY)?,
             store_collector: OnceLock::new(),
             backups: gauges(&registry, &catalogue::BACKUPS)?,
             last_backup: gauges(&registry, &catalogue::LAST_BACKUP)?,
@@ -142,6 +144,8 @@ impl Metrics {
         if let Some(collector) = &mut collector {
             let StoreCounts { states, not_ready } = collector.count(Timestamp::now());
             set_counts(&self.stores, &states.map(|(state, count)| (state.as_str(), count)));
+            self.standbys.reset();
+            collector.standbys().for_each(|(store, time)| self.standbys.with_label_values(&store).set(time));
             self.store_not_ready.reset();
             if not_ready.is_empty() {
                 drop(self.store_not_ready.with_label_values(&NO_STORE));
@@ -175,6 +179,7 @@ pub fn registered() -> BTreeSet<String> {
     // `gather` omits a metric without any series.
     metrics.count_write("any", "any", Ok(()));
     metrics.expect_watch("any");
+    drop(metrics.standbys.with_label_values(&NO_STORE));
     drop(metrics.last_backup.with_label_values(&NO_STORE));
     let families = metrics.registry.gather();
     families.iter().map(|family| family.name().to_owned()).filter(|name| !name.starts_with("process_")).collect()

@@ -24,7 +24,7 @@ pub enum StoreState {
     NotReady,
     /// The store serves requests, and has pending changes that a user has paused.
     Paused,
-    /// No member is running, because the store is hibernated.
+    /// No member is running, because the store is hibernated or a standby.
     Hibernated,
 }
 
@@ -51,7 +51,8 @@ impl StoreState {
         let holds_rollout = update.rollout == RolloutMode::Paused || update.strategy == UpdateStrategy::OnDelete;
         let is_old = store.status.as_ref().is_some_and(|status| status.updated_replicas < status.ready_replicas);
         if !store.has(ConditionType::Available) {
-            if store.spec.desired_state == DesiredState::Hibernated { Self::Hibernated } else { Self::NotReady }
+            let is_stopped = store.spec.desired_state == DesiredState::Hibernated || store.is_standby();
+            if is_stopped { Self::Hibernated } else { Self::NotReady }
         } else if store.has(ConditionType::Paused) || (holds_rollout && is_old) {
             Self::Paused
         } else if store.has(ConditionType::Ready) {
@@ -116,6 +117,14 @@ impl StoreCollector {
         waiting.sort_unstable_by(|one, other| other.cmp(one));
         waiting.truncate(MOST_NAMED);
         StoreCounts { states, not_ready: waiting }
+    }
+
+    /// The namespace and name of each standby, and the time of its last entry in seconds; 0 if it has none.
+    pub(super) fn standbys(&self) -> impl Iterator<Item = ([String; 2], i64)> {
+        self.stores.state().into_iter().filter(|store| store.is_standby()).map(|store| {
+            let until = store.status.as_ref().and_then(|status| status.followed_until.as_ref()?.parse().ok());
+            ([store.namespace().unwrap_or_default(), store.name_any()], until.map_or(0, Timestamp::as_second))
+        })
     }
 
     /// Alias of [`Self::count`].

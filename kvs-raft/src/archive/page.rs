@@ -47,6 +47,7 @@ pub(super) struct Pages<'a> {
 /// Passes the applied entries after `after` to `send`. If `after` is of another group, no entry is sent.
 pub(crate) fn read(frontend: &Frontend, after: Option<&EntryName>, send: Sink<'_>) -> Result<Page> {
     let (local, page) = (&frontend.store.local, head(&frontend.store.get(), frontend.store.ownership.number == 0)?);
+    let page = Page { progress: frontend.store.notes.archive().as_deref().cloned(), ..page };
     let after = after.filter(|after| after.group == page.head.group).map(|after| after.index);
     local.fail_on_corruption(Pages { log: &frontend.log, local }.fill(page, after, send))
 }
@@ -61,7 +62,15 @@ pub(super) fn head(store: &KvStore, is_first: bool) -> Result<Page> {
             let head = EntryName { group: group_number(store)?, index: position.index };
             let founding = group_of(store)?.and_then(|group| group.founding());
             let keys = store.stats().keys.saturating_sub(store.group_keys());
-            return Ok(Page { head, head_at: position.at, slots, founding, keys, ..Page::default() });
+            return Ok(Page {
+                head,
+                head_at: position.at,
+                slots,
+                founding,
+                keys,
+                seal: position.seal,
+                ..Page::default()
+            });
         }
     }
 }

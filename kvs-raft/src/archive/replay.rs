@@ -62,6 +62,12 @@ impl Replay {
         EntryName { group: self.group, index: self.position.index }
     }
 
+    /// The time of the [last](Self::last) entry.
+    #[must_use]
+    pub const fn time(&self) -> u64 {
+        self.position.at
+    }
+
     /// Applies the entry that follows [`last`](Self::last), unless its time is after `until`. Returns whether it did.
     ///
     /// # Errors
@@ -88,6 +94,14 @@ impl Replay {
     /// Starts to write the applied entries to the files of the store.
     pub fn write_out(&self) {
         self.store.kick();
+    }
+
+    /// Closes the store durably.
+    ///
+    /// # Errors
+    /// The errors of the store.
+    pub fn close(self) -> Result<()> {
+        self.store.flush().and(self.store.close())
     }
 
     /// Counts the keys, and closes the store durably. `now` is the current time.

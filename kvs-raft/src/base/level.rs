@@ -10,7 +10,7 @@
 //! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
 //! | 7 | raw entries; requests of other shards |
 //! | 8 | forwarded programs name their client; `put` of a collection with a journal |
-//! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners |
+//! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
 
 use kvs_engine::{Error, Kind, database};
 
@@ -38,6 +38,9 @@ pub(crate) const ATTACHMENT_LEVEL: u32 = 9;
 
 /// The level from which a follower tells its leader that it has listeners.
 pub(crate) const LISTEN_LEVEL: u32 = 9;
+
+/// The level from which a member obeys a seal.
+pub(crate) const SEAL_LEVEL: u32 = 9;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

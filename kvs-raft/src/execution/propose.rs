@@ -38,11 +38,13 @@ pub(crate) struct Proposer {
     overlay: Overlay,
     /// Whether the last round took less than [`QUICK_TIME`].
     was_quick: bool,
+    /// The term in which this leader has appended a seal.
+    sealed_in: Option<u64>,
 }
 
 impl Proposer {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, overlay: Overlay::default(), was_quick: true }
+        Self { node, overlay: Overlay::default(), was_quick: true, sealed_in: None }
     }
 
     /// The size of the entries that wait to be applied, as of the last round.
@@ -60,6 +62,9 @@ impl Proposer {
     pub(crate) async fn propose(&mut self, term: u64, batch: PendingBatch) -> std::result::Result<(), PendingBatch> {
         self.overlay.trim(term);
         let ownership = Arc::clone(&self.node.frontend.store.ownership);
+        if self.sealed_in == Some(term) && ownership.sealed_for().is_none() {
+            return Err(batch);
+        }
         let Some(_turn) = ownership.turn.try_lock().ok().filter(|_| !self.overlay.is_full()) else { return Err(batch) };
         let (mut batch, round) = self.run(batch).await;
         self.was_quick = round.as_ref().is_ok_and(|round| round.took < QUICK_TIME);
@@ -124,7 +129,7 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, proposal, .. }) = (&*self.node, round);
+        let (node, Round { results, changes, cache_update, proposal, seals, .. }) = (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -169,6 +174,7 @@ impl Proposer {
             return batch.map_or(Ok(()), Err);
         }
         self.overlay.push(changes, bytes, is_applied);
+        self.sealed_in = seals.then_some(term);
         cache_update.commit();
         Ok(())
     }

@@ -20,6 +20,7 @@ use crate::base::level::{Feature, JOURNAL_LEVEL};
 use crate::base::platform;
 use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
+use crate::execution::seal;
 use crate::node::Node;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
 use crate::requests::work::View;
@@ -41,6 +42,8 @@ pub(crate) struct Round {
     pub(crate) cache_update: CacheUpdate,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
+    /// Whether the entry seals the group.
+    pub(crate) seals: bool,
     pub(crate) took: Duration,
 }
 
@@ -111,13 +114,14 @@ impl Round {
         entry
             .operations
             .extend(round.silent_keys.iter().map(|key| Element::retired(key.clone(), changes[key].clone())));
+        let seals = seal::grant(node, &mut entry.messages);
         let proposal = Proposal::new(entry);
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
             results.fill(Some(Err(Error::TooLarge { what: "log entry", bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal, took: elapsed() })
+        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal, seals, took: elapsed() })
     }
 
     /// Whether the entry of the round would have no change and no message.

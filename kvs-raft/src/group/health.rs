@@ -94,6 +94,7 @@ pub(crate) fn report(node: &Node) -> Replication {
         elections,
         failed_proposals,
         archive: node.frontend.store.notes.archive().as_deref().cloned(),
+        sealed_for: node.frontend.store.ownership.sealed_for(),
         warnings: Vec::new(),
     };
     Replication { warnings: warnings(node, &report), ..report }
@@ -109,6 +110,7 @@ fn warnings(node: &Node, report: &Replication) -> Vec<String> {
     } else {
         warnings.extend(node.own.members.iter().filter_map(|address| warning_about(node, address)));
     }
+    warnings.extend(report.sealed_for.map(|to| format!("the store was handed over to {to}, and serves no key")));
     warnings.extend(report.archive.as_ref().and_then(|archive| archive.fault(node.own.clock.machine_time())));
     warnings
 }

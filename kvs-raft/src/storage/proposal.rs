@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
 use kvs_engine::{Change, Operation, text};
 use kvs_protocol::channels::{LEAD_NOTE, RECEIPTS};
+use kvs_protocol::hand_over::Successor;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -66,6 +67,13 @@ pub(crate) struct Message {
     pub(crate) channel: Vec<u8>,
     #[serde(with = "text")]
     pub(crate) payload: Vec<u8>,
+}
+
+impl Message {
+    /// The successor that this message names, if it is on `channel`.
+    pub(crate) fn successor_on(&self, channel: &[u8]) -> Option<Successor> {
+        (self.channel == channel).then(|| serde_json::from_slice(&self.payload).ok())?
+    }
 }
 
 impl Batch<Element> {

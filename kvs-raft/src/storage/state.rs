@@ -14,7 +14,8 @@ use std::time::Duration;
 use futures::{FutureExt as _, Stream, TryStreamExt as _};
 use kvs_engine::feed::Event;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps};
-use kvs_protocol::channels::{NOTES, RECEIPTS};
+use kvs_protocol::channels::{NOTES, RECEIPTS, SEAL_NOTE};
+use kvs_protocol::hand_over::HandOver;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, Instant as _, OptionalSend, RaftSnapshotBuilder as _};
@@ -53,6 +54,9 @@ pub(crate) struct Position {
     /// The highest level that an applied entry has needed; `None` if all members could apply all entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     level: Option<u32>,
+    /// The entry that has sealed the group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) seal: Option<HandOver>,
 }
 
 /// The membership, with the id of the entry that set it.
@@ -132,6 +136,8 @@ impl Write {
                 let mut batch = proposal.batch()?;
                 (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
                 (limits.value_bytes, is_raw) = (batch.max_value_bytes, batch.raw);
+                let successor = batch.messages.iter().find_map(|message| message.successor_on(SEAL_NOTE));
+                position.seal = position.seal.or(successor.map(|to| HandOver { to, index }));
                 inspect(&mut batch, position.at);
                 batch.operations.into_iter().map(Element::into_step).collect()
             }
@@ -222,7 +228,8 @@ impl State {
     }
 
     /// Publishes the position of the store.
-    fn record(&self, Position { term, index, at, level }: Position) {
+    fn record(&self, Position { term, index, at, level, seal }: Position) {
+        self.store.ownership.set_seal(seal.map(|seal| seal.to));
         // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
         // expiry time that has already passed for the group.
         self.store.options.clock.advance_to(at);

@@ -109,6 +109,7 @@ impl AdminState {
             volume: (capacity_bytes > 0).then_some(status::Volume { capacity_bytes, available_bytes }),
             shards,
             replication,
+            standby: None,
             statistics,
         }
     }

@@ -2,6 +2,7 @@
 //! `data_dir::restored` copies and checks the files.
 
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -11,12 +12,15 @@ use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Point, Until};
 use kvs_protocol::archive::MAX_LAG_MS;
 use kvs_protocol::backup_record::is_sha256;
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde::Serialize;
 use serde_json::json;
+use tokio::sync::watch;
 
 use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, succeed, to_json};
+use crate::admin::Admin;
 use crate::data_dir::in_place::{self, InPlace};
 #[cfg(feature = "replication")]
 use crate::data_dir::last_writes::LastWrites;
@@ -26,7 +30,7 @@ use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("choice").args(["newest", "until"]))]
+#[command(group = clap::ArgGroup::new("choice").args(["newest", "until", "standby"]))]
 pub struct Restore {
     #[command(flatten)]
     data_dir: DataDirArguments,
@@ -45,6 +49,14 @@ pub struct Restore {
     #[arg(long, value_name = "TIME", conflicts_with = "sha256")]
     until: Option<Until>,
 
+    /// Follow the archive in DIR, and finish when the store is handed over to this name
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["sha256", "replace", "shard"])]
+    standby: Option<Successor>,
+
+    /// With --standby, report the progress at /status on this address
+    #[arg(long, value_name = "IP:PORT", requires = "standby")]
+    admin_addr: Option<SocketAddr>,
+
     /// Replace the data in the data directory, whose server must be stopped. The present data is kept beside it until
     /// a server serves the restored data
     #[arg(long)]
@@ -58,7 +70,7 @@ pub struct Restore {
     #[arg(long, hide = true, requires = "replace")]
     only: Option<Step>,
 
-    /// With --newest or --until, the store whose backup to restore [default: that of --store, or the only one in DIR]
+    /// With --newest, --until or --standby, the store whose backup to restore [default: that of --store, or the only one in DIR]
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "choice")]
     from_store: Option<String>,
 
@@ -203,7 +215,10 @@ impl Restore {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = locate(&self.from)?;
         let (newest, until, from_store, shard) = (self.newest, self.until, self.from_store.as_deref(), self.shard);
-        let request = RestoreRequest { from: &from, newest, until, from_store, to, sha256, store, shard };
+        let progress = watch::Sender::default();
+        let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, progress.subscribe())).transpose()?;
+        let standby = self.standby.map(|name| (name, &progress));
+        let request = RestoreRequest { from: &from, newest, until, standby, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             if let Some((until, shards)) = point_of(to) {
                 self.write_choice(&Choice { backup: None, until: Some(until), shards }, 0);
@@ -232,6 +247,9 @@ impl Restore {
         self.write_choice(&choice, replayed.map_or(0, |replayed| replayed.expired_keys));
         Ok(match (totals.clone(), point.zip(replayed)) {
             _ if self.json => to_json(&Report { empty: totals.is_none(), totals, replayed, choice }),
+            _ if let Some((to, time)) = self.standby.zip(choice.until.as_ref()) => {
+                format!("restored into {name}: the store as of {time}, which was handed over to {to}")
+            }
             (_, Some((point, replayed))) => format!("restored into {name}: {}", describe(&point, replayed)),
             (Some(Restored { last_sequence, files, bytes, records }), None) => format!(
                 "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified{}",

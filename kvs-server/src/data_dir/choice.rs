@@ -28,6 +28,11 @@ pub(super) struct Choice {
 }
 
 impl Choice {
+    /// The archive of a standby, whose point is not known yet.
+    pub(super) const fn pending(location: Location) -> Self {
+        Self { location, shards: Vec::new(), part: None, point: None, log: None }
+    }
+
     /// The part of `shard` in a backup. `sha256` is the expected SHA-256 of its checksum file.
     pub(super) fn of_backup(backup: Location, sha256: Option<&str>, shard: Option<u32>) -> Result<Self, ServerError> {
         let source = Source::open(backup, sha256)?;

@@ -37,8 +37,14 @@ impl Log {
         self.part.bases.first().map_or(0, |base| base.bytes)
     }
 
-    /// Fills a directory from the newest base that is sound. If none is, the error is that of the newest one.
+    /// Fills a directory from a base and the log.
     pub(super) fn restore(&self, scratch: &Path) -> Result<(Restored, Replayed), ServerError> {
+        let (restored, base) = self.copy_base(scratch)?;
+        Ok((restored, self.replay(base, scratch)?))
+    }
+
+    /// Fills a directory from the newest base that is sound. If none is, the error is that of the newest one.
+    pub(super) fn copy_base(&self, scratch: &Path) -> Result<(Restored, &Base), ServerError> {
         let mut first_error = None;
         for base in &self.part.bases {
             let copied = Source::open(self.directory.base(base.from), None).and_then(|source| {
@@ -46,7 +52,7 @@ impl Log {
                 download::restore(&backup, &checksums, scratch)
             });
             match copied {
-                Ok(restored) => return Ok((restored, self.replay(base, scratch)?)),
+                Ok(restored) => return Ok((restored, base)),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
             // The next attempt reports a file that is left.
@@ -58,15 +64,39 @@ impl Log {
     /// Replays the entries onto the store in a directory.
     #[cfg(feature = "replication")]
     fn replay(&self, base: &Base, store: &Path) -> Result<Replayed, ServerError> {
-        use kvs_objects::archive::{read_log, time};
+        let mut replay = self.open(base, store)?;
+        let first = replay.last().index;
+        self.advance(&mut replay, (base.from_at, base.lead_ms), |_| ())?;
+        let entries = replay.last().index - first;
+        let kvs_raft::Replayed { keys, expired_keys } = replay.finish(kvs_objects::archive::time::now())?;
+        Ok(Replayed { entries, keys, expired_keys })
+    }
 
-        let (directory, Part { timeline, last, until, .. }) = (&self.directory, self.part.clone());
-        let damaged = |reason| ServerError::DamagedBackup { file: directory.location.shown(), reason };
-        let mut replay = kvs_raft::Replay::open(store)?;
-        let first = replay.last();
-        if first.group != timeline.group || first.index < base.from {
-            return Err(damaged(format!("the base {} is not the one that its mark describes", base.from)));
+    #[cfg(not(feature = "replication"))]
+    fn replay(&self, _base: &Base, _store: &Path) -> Result<Replayed, ServerError> {
+        Err(ServerError::Configuration("this server was built without replication, which --until needs".into()))
+    }
+}
+
+#[cfg(feature = "replication")]
+impl Log {
+    /// Opens the copy of a base.
+    pub(super) fn open(&self, base: &Base, store: &Path) -> Result<kvs_raft::Replay, ServerError> {
+        let replay = kvs_raft::Replay::open(store)?;
+        if replay.last().group != self.part.timeline.group || replay.last().index < base.from {
+            return Err(self.damaged(format!("the base {} is not the one that its mark describes", base.from)));
         }
+        Ok(replay)
+    }
+
+    /// Applies the remaining entries, which are not older than `since`. Calls `applied` after each object.
+    pub(super) fn advance(
+        &self,
+        replay: &mut kvs_raft::Replay,
+        (since, lead_ms): (u64, u64),
+        applied: impl Fn(&kvs_raft::Replay),
+    ) -> Result<(), ServerError> {
+        let (directory, first, &Part { last, until, .. }) = (&self.directory, replay.last().index, &self.part);
         let apply = |entries: &[&[u8]]| {
             for entry in entries {
                 if replay.last().index >= last || !replay.apply(entry, until)? {
@@ -74,23 +104,20 @@ impl Log {
                 }
             }
             replay.write_out();
+            applied(replay);
             Ok::<_, kvs_engine::Error>(replay.last().index < last)
         };
-        if first.index < last {
-            read_log(directory, (first.index, base.from_at, base.lead_ms), apply).map_err(|error| {
-                match error.kind() {
-                    std::io::ErrorKind::InvalidData => damaged(error.to_string()),
-                    _ => ServerError::io(format!("cannot read {}", directory.location), error),
-                }
+        if first < last {
+            let read = kvs_objects::archive::read_log(directory, (first, since, lead_ms), apply);
+            read.map_err(|error| match error.kind() {
+                std::io::ErrorKind::InvalidData => self.damaged(error.to_string()),
+                _ => ServerError::io(format!("cannot read {}", directory.location), error),
             })??;
         }
-        let entries = replay.last().index - first.index;
-        let kvs_raft::Replayed { keys, expired_keys } = replay.finish(time::now())?;
-        Ok(Replayed { entries, keys, expired_keys })
+        Ok(())
     }
 
-    #[cfg(not(feature = "replication"))]
-    fn replay(&self, _base: &Base, _store: &Path) -> Result<Replayed, ServerError> {
-        Err(ServerError::Configuration("this server was built without replication, which --until needs".into()))
+    fn damaged(&self, reason: String) -> ServerError {
+        ServerError::DamagedBackup { file: self.directory.location.shown(), reason }
     }
 }

@@ -36,9 +36,11 @@ use kvs_objects::archive::{Point, Until};
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::origin::{Wanted, whole_store};
 use kvs_protocol::backup_record::to_hex;
+use kvs_protocol::hand_over::{Following, Successor};
 use kvs_protocol::names::EngineName;
-use kvs_protocol::termination::{NEEDED_VOLUME, TerminationMessage};
+use kvs_protocol::termination::NEEDED_VOLUME;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::choice::{self, Choice};
 use super::identity::{IDENTITY_NAME, Identity};
@@ -88,7 +90,9 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) newest: bool,
     /// The point to restore from the archive in `from`.
     pub(crate) until: Option<Until>,
-    /// With `newest` or `until`, the store whose backup is wanted. By default it is `store`.
+    /// Follows the archive in `from` until it is handed over to this name, and publishes the progress.
+    pub(crate) standby: Option<(Successor, &'a watch::Sender<Following>)>,
+    /// With `newest`, `until` or `standby`, the store whose backup is wanted. By default it is `store`.
     pub(crate) from_store: Option<&'a str>,
     /// The data directory.
     pub(crate) to: &'a Path,
@@ -123,6 +127,7 @@ impl RestoreRequest<'_> {
             _ if self.newest => None,
             // A restarted container must not restore another `latest`, so the id has the point as it was asked for.
             _ if let Some(until) = self.until => Some(self.of_shard(format!("{} {until}", self.from))),
+            _ if let Some((name, _)) = self.standby => Some(format!("{} standby {name}", self.from)),
             // The user may have deleted the backup after an earlier run restored it.
             (None, Location::Local(path)) if !path.exists() && self.has_restored()? => return Ok(None),
             _ => Some(self.id_of(self.from)?),
@@ -150,7 +155,8 @@ impl RestoreRequest<'_> {
         self.check_target()?;
         let backup = if self.newest { choice::newest(self.from, self.wanted())? } else { self.from.clone() };
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
-        let choice = match self.until {
+        let mut choice = match self.until {
+            _ if self.standby.is_some() => Choice::pending(backup),
             Some(until) => Choice::of_archive(&backup, until, self.wanted(), self.shard)?,
             None => Choice::of_backup(backup, self.sha256, self.shard)?,
         };
@@ -164,7 +170,7 @@ impl RestoreRequest<'_> {
             // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
-        let (totals, replayed) = self.fill(&choice, &scratch, id).map_err(|error| {
+        let (totals, replayed) = self.fill(&mut choice, &scratch, id).map_err(|error| {
             let error = with_needed_volume(error, &choice, &scratch);
             // Best effort: no server opens the scratch directory, and the next run replaces it.
             let _ = clear(&scratch);
@@ -190,12 +196,25 @@ impl RestoreRequest<'_> {
     /// Writes the restored files and `restored.json` into the scratch directory.
     fn fill(
         &self,
-        choice: &Choice,
+        choice: &mut Choice,
         scratch: &Path,
         id: String,
     ) -> Result<(Option<Restored>, Option<Replayed>), ServerError> {
         let failed = failed("cannot write into", scratch);
         let (restored, replayed) = match (&choice.part, &choice.log) {
+            #[cfg(feature = "replication")]
+            _ if let Some((name, progress)) = self.standby => {
+                let follower =
+                    super::standby::Follower { name, target: self.from, store: self.wanted(), scratch, progress };
+                let (chosen, totals) = follower.run()?;
+                *choice = chosen;
+                (Some(totals), None)
+            }
+            #[cfg(not(feature = "replication"))]
+            _ if self.standby.is_some() => {
+                let cause = "this server was built without replication, which --standby needs";
+                return Err(ServerError::Configuration(cause.into()));
+            }
             (Some((backup, checksums)), _) => (Some(download::restore(backup, checksums, scratch)?), None),
             (None, Some(log)) => Some(log.restore(scratch)?).unzip(),
             (None, None) => RealStorage::create(scratch).map(|_| (None, None)).map_err(&failed)?,
@@ -305,13 +324,12 @@ pub(crate) fn record_opened(directory: &Path) {
 
 /// Adds the size that the operator grows a volume to, if the error is a full volume. Each attempt asks for more.
 fn with_needed_volume(error: ServerError, choice: &Choice, scratch: &Path) -> ServerError {
-    let message = TerminationMessage { cause: error.cause(), text: error.to_string() };
-    if !message.is_about_space() && !matches!(error, ServerError::Engine(kvs_engine::Error::NoSpace)) {
+    if !error.is_about_space() {
         return error;
     }
     let capacity = RealStorage::existing(scratch).map_or(0, |volume| volume.volume_bytes());
     let mebibytes = (2 * choice.bytes()).max(capacity + capacity / 2).div_ceil(1 << 20);
-    ServerError::io(format!("no space left, {NEEDED_VOLUME}{mebibytes}Mi"), io::Error::other(message.text))
+    ServerError::io(format!("no space left, {NEEDED_VOLUME}{mebibytes}Mi"), io::Error::other(error.to_string()))
 }
 
 fn names_in(directory: &Path) -> io::Result<Vec<OsString>> {

@@ -86,7 +86,8 @@ async fn make(state: &State, Request { from, mut session, name }: Request) -> Re
         directory::make_parents(path)?;
     }
     let bytes = backup::download_one(&mut session, &location).await?.bytes;
-    let after = page::fetch(&mut session, LogRequest { after: Some(from.entry()), progress: None }, |_| ()).await?;
+    let after =
+        page::fetch(&mut session, LogRequest { after: Some(from.entry()), ..LogRequest::default() }, |_| ()).await?;
     if !from.is_in(&after) {
         return Err(Error::Data("the store got other data during its backup".to_owned()));
     }

@@ -4,6 +4,7 @@
 //! Invariants:
 //! * A timeline is continued only by a log that has its last entry, or that has purged it.
 //! * A new timeline begins only if the last one has ended, was replaced by this store, or has been silent.
+//! * After a hand-over, only a restored store gets the path. Any other one would take it from the standby.
 
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use kvs_objects::archive::{
     Begin, FOUNDING_INDEX, History, Item, Start, Timeline, TimelineId, checksum_of_entry, time,
 };
 use kvs_protocol::archive::{Founding, LogRequest, MAX_LAG_MS, Page};
+use kvs_protocol::hand_over::{HandOver, Successor};
 
 use super::members::Members;
 use super::page::{self, Position};
@@ -26,6 +28,10 @@ pub(super) struct Claim {
     /// The timeline that this archiver wrote until it found another log at its store's address.
     pub(super) left: Option<TimelineId>,
     watch: Option<Watch>,
+    /// The group at the store's address and its end, if it was handed over.
+    pub(super) handed_over: Option<(u64, HandOver)>,
+    /// The standby of another store, for which the path stays free.
+    reserved_for: Option<Successor>,
 }
 
 /// The timeline of another store, while this archiver waits for its silence.
@@ -40,11 +46,20 @@ struct Watch {
 
 impl Claim {
     pub(super) const fn new(shard: u32) -> Self {
-        Self { shard, left: None, watch: None }
+        Self { shard, left: None, watch: None, handed_over: None, reserved_for: None }
     }
 
     /// Why this archiver waits.
     pub(super) fn obstacle(&self) -> Option<String> {
+        if let Some((_, HandOver { to, .. })) = self.handed_over {
+            return Some(format!("the store was handed over to {to}"));
+        }
+        if let Some(to) = self.reserved_for {
+            return Some(format!(
+                "the path belongs to another store, which was handed over to {to}, so nothing is archived; give this \
+                 store a path of its own, or restore it from this archive"
+            ));
+        }
         self.watch.as_ref().map(|Watch { id, silence, .. }| {
             format!(
                 "the path belongs to another store, which writes {id}, so nothing is archived; give this store a path of \
@@ -61,15 +76,24 @@ impl Claim {
         members: &mut Members,
         head: &Page,
     ) -> Result<Option<Position>, Error> {
+        self.handed_over.take_if(|(group, _)| *group != head.head.group);
+        if self.handed_over.is_some() {
+            return Ok(None);
+        }
         // After a failure, the wait begins again: an outage of the bucket silences the other archiver too.
         let mut watch = self.watch.take().filter(|watch| watch.group == head.head.group);
         if watch.as_mut().map_or(Ok(false), |watch| watch.goes_on(state))? {
             self.watch = watch;
             return Ok(None);
         }
-        let catalogue = state.list()?.named(page::store(head, self.shard));
+        let parent = head.founding.and_then(|founding| founding.parent).map(|(group, index, _)| (group, index));
+        let catalogue = state.list()?.continued_by(page::store(head, self.shard), parent);
         let history = catalogue.history(self.shard);
         let own = history.of_group(head.head.group);
+        if let Some(end) = own.and_then(Timeline::hand_over) {
+            self.handed_over = Some((head.head.group, end));
+            return Ok(None);
+        }
         let replaced = head.founding.and_then(|founding| history.of_group(founding.replaced?)).map(|it| it.id);
         if !members.is_at_home() && own.is_none() && replaced.is_none() {
             return Err(Error::NotReady {
@@ -82,6 +106,10 @@ impl Claim {
             None => None,
         };
         let begin = self.describe(state, &history, head, resumed.as_ref(), members.session.store_id().await?);
+        self.reserved_for = history.last().and_then(|last| last.end?.to).filter(|_| begin.start != Start::Restored);
+        if self.reserved_for.is_some() {
+            return Ok(None);
+        }
         if let Some(last) = history.last().filter(|last| last.end.is_none()) {
             let resumed = resumed.filter(|position| position.id == last.id);
             // A copy of the disk can continue or replace the same log, until the original uploads its next entry.
@@ -118,6 +146,12 @@ impl Claim {
         let now = head.head_at.saturating_sub(head.lead_ms);
         // A time in the future is that of a wrong clock.
         let has_run_beside = |last: &Timeline| (at + 1..now + MAX_LAG_MS).contains(&last.last_time());
+        // The clocks of two clusters may differ by more than a hand-over takes.
+        let is_heir = |last: &Timeline| {
+            parent
+                .zip(last.hand_over())
+                .is_some_and(|((group, index, _), end)| (group, index) == (last.id.group, end.index))
+        };
         // At the address of the last timeline's store, this is the same store with another disk.
         let is_same = self.left == history.last().map(|last| last.id);
         let unless_same = |start| if is_same { Start::OlderDisk } else { start };
@@ -125,7 +159,7 @@ impl Claim {
             (Some(resumed), _) => (unless_same(Start::Returned), Some((resumed.id, resumed.index))),
             _ if history.of_group(head.head.group).is_some() => (Start::OlderDisk, None),
             _ if head.founding.is_none() => (Start::Unknown, None),
-            (_, Some(last)) if has_run_beside(last) => (unless_same(Start::Beside), None),
+            (_, Some(last)) if has_run_beside(last) && !is_heir(last) => (unless_same(Start::Beside), None),
             _ if is_restored => (
                 Start::Restored,
                 parent.and_then(|(group, index, at)| Some((history.with_entry(group, index, at)?.id, index))),
@@ -191,7 +225,8 @@ async fn resume(state: &State, members: &mut Members, own: &Timeline, head: &Pag
     let crc32c = state.read(own.id, |directory| checksum_of_entry(directory, run.last))?;
     let last = Position { id: own.id, index: run.last, at: run.at, crc32c };
     let page =
-        page::fetch(&mut members.session, LogRequest { after: Some(last.entry()), progress: None }, |_| ()).await?;
+        page::fetch(&mut members.session, LogRequest { after: Some(last.entry()), ..LogRequest::default() }, |_| ())
+            .await?;
     // No replay gets past a damaged object. A hole after it leads to a new base.
     Ok(last.is_in(&page).then(|| if crc32c.is_some() { last } else { Position::of_head(own.id, &page) }))
 }

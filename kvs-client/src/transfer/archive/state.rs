@@ -96,6 +96,11 @@ impl State {
         self.write(id, |directory| directory.put(&item).map(|()| vec![item]))
     }
 
+    /// Ends a timeline, unless it has ended.
+    pub(super) fn finish(&self, id: TimelineId, end: End) -> Result<(), Error> {
+        self.write(id, |directory| Ok(vec![Item::End(directory.finish(end)?)]))
+    }
+
     /// Writes a page of the log, as [`Directory::append`] does.
     pub(super) fn append(
         &self,
@@ -114,12 +119,12 @@ impl State {
         for pair in catalogue.history(id.shard).0.windows(2).filter(|pair| pair[0].end.is_none()) {
             let (index, successor) =
                 (pair[0].runs.last().map_or(0, |run| run.last), pair[1].begin.as_ref().map(|_| pair[1].id));
-            self.put(pair[0].id, Item::End(End { index, successor }))?;
+            self.finish(pair[0].id, End { index, successor, ..End::default() })?;
         }
         Ok(())
     }
 
-    /// Asks the target whether another archiver has ended a timeline. After that, it is not [writable](Self::writable).
+    /// Asks the target whether a timeline has ended. After that, it is not [writable](Self::writable).
     pub(super) fn has_ended(&self, id: TimelineId) -> Result<bool, Error> {
         Ok(self.directory(id).end().open().is_ok() && self.list().map(|_| true)?)
     }

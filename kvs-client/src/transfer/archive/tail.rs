@@ -3,17 +3,20 @@
 //! Invariants:
 //! * The position moves only when the target has confirmed an object, or when no member has the next entry.
 //! * A page is written only if it follows the same entry as the archive has, and if its timeline has not ended.
+//! * The log of a sealed store ends only when the archive can restore its seal.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_objects::archive::{LogWriter, Timeline};
+use kvs_objects::archive::{End, LogWriter, Timeline};
 use kvs_protocol::Verb;
-use kvs_protocol::archive::{LogRequest, Page};
+use kvs_protocol::archive::{LogRequest, Page, Progress};
+use kvs_protocol::hand_over::HandOver;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::base::{self, Bases};
 use super::claim::Claim;
+use super::hand_over;
 use super::members::Members;
 use super::page::{self, Position};
 use super::state::State;
@@ -81,12 +84,15 @@ impl Tail {
         let (_turn, began) = (state.pages.acquire().await, Instant::now());
         let mut object = LogWriter::new(position.id, position.index + 1);
         let request =
-            LogRequest { after: self.position.map(|it| it.entry()), progress: state.progress(position.index) };
+            LogRequest { after: self.position.map(|it| it.entry()), progress: self.progress(position), seal: None };
         let page = page::fetch(&mut self.members.session, request, |bytes| object.write(bytes)).await?;
         if self.position.is_none() {
             state.set_running(self.shard, None);
             self.position = self.claim.find(&state, &mut self.members, &page).await?;
             state.set_running(self.shard, self.position.map(|position| position.id));
+            if let Some((_, end)) = self.claim.handed_over {
+                return self.stand_down(end, &page).await.map(|()| state.interval);
+            }
             return Ok(if self.position.is_some() { Duration::ZERO } else { state.interval });
         }
         let timeline =
@@ -101,15 +107,22 @@ impl Tail {
             return Ok(Duration::ZERO);
         }
         self.purged_answers = 0;
+        // An idle store must notice a forced hand-over too.
+        if state.has_ended(position.id)? {
+            return Ok(Duration::ZERO);
+        }
         let is_behind = position.index + page.entries < page.head.index;
         if page.entries > 0 && (self.needs_object(&timeline, position, &page) || is_behind) {
-            if state.has_ended(position.id)? {
-                return Ok(Duration::ZERO);
-            }
             state.append(&mut timeline, (position.index, position.at), &page, object)?;
             let (index, at) = (position.index + page.entries, page.at.max(position.at));
             (self.position, self.written_at) =
                 (Some(Position { index, at, crc32c: page.last_crc32c, ..position }), began);
+        }
+        if let Some((seal, &run)) = page.seal.zip(timeline.runs.last())
+            && run.last >= seal.index
+            && timeline.bases_in(run).next().is_some()
+        {
+            return state.finish(position.id, End::after(run, seal.to)).map(|()| Duration::ZERO);
         }
         self.request_base_if_due(position, &page);
         // The range begins with the first object after a base, so that object should not wait.
@@ -123,12 +136,29 @@ impl Tail {
         })
     }
 
+    /// The report for the members. That of a store which was handed over must not reach its replacement.
+    fn progress(&self, position: Position) -> Option<Progress> {
+        self.state.progress(position.index).filter(|_| self.claim.handed_over.is_none())
+    }
+
+    /// Seals a store whose timeline was handed over, and tells it so. Its members need not keep their log any longer.
+    async fn stand_down(&mut self, end: HandOver, page: &Page) -> Result<(), Error> {
+        let (index, problem) = (page.head.index, self.claim.obstacle());
+        let progress = Progress { index, problem, is_halted: true, handed_over: Some(end), ..Progress::default() };
+        if page.seal.is_none() {
+            hand_over::seal(&mut self.members.session, end.to).await?;
+        }
+        let request = LogRequest { progress: Some(progress), ..LogRequest::default() };
+        page::fetch(&mut self.members.session, request, |_| ()).await.map(drop)
+    }
+
     /// Whether a page is worth an upload.
     fn needs_object(&self, timeline: &Timeline, position: Position, page: &Page) -> bool {
         // A base is of use only with an entry after it, and a new run has no base until it has an object.
         let has_new_base = timeline.bases().next_back().is_some_and(|(mark, _)| mark.at >= position.at);
         self.state.has_changed(page.has_changes || !page.marks.is_empty() || has_new_base, self.written_at)
             || timeline.runs.last().is_none_or(|run| run.last != position.index)
+            || page.seal.is_some()
             || self.written_at.elapsed() >= self.state.idle_period()
     }
 

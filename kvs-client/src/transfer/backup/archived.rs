@@ -6,6 +6,7 @@ use kvs_objects::archive::time::Zone;
 use kvs_objects::archive::{Begin, Catalogue, Start, Timeline, TimelineId, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::archive::Flush;
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::termination::Refusal;
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +25,32 @@ pub(crate) struct Summary {
     flushes: Vec<ListedFlush>,
     #[serde(default)]
     starts: Vec<ListedStart>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    hand_overs: Vec<ListedHandOver>,
     /// The objects that can't be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     damage: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedHandOver {
+    at_ms: u64,
+    to: Successor,
+    dropped_entries: u64,
+}
+
+impl ListedHandOver {
+    fn of(timeline: &Timeline) -> Option<Self> {
+        let at_ms = timeline.last_time().saturating_sub(1);
+        Some(Self { at_ms, to: timeline.hand_over()?.to, dropped_entries: timeline.dropped_entries })
+    }
+
+    fn line(&self, zone: &Zone) -> (u64, String) {
+        let Self { at_ms, to, dropped_entries } = *self;
+        let dropped = (dropped_entries > 0).then(|| format!("; {dropped_entries} later entries were dropped"));
+        (at_ms, format!("  end    {}, handed over to {to}{}", zone.exact(at_ms), dropped.unwrap_or_default()))
+    }
 }
 
 /// The start of a timeline that follows another one.
@@ -92,6 +116,7 @@ impl Summary {
                 open_gap_ms: own.open_gap(),
                 flushes,
                 starts: later.filter_map(ListedStart::of).collect(),
+                hand_overs: own.timelines.values().filter_map(ListedHandOver::of).collect(),
                 damage: catalogue.damage.clone(),
             }
         };
@@ -124,6 +149,7 @@ impl Summary {
             (*at_ms, format!("  flush  {}, {}{shard}", zone.exact(*at_ms), describe(*flush)))
         });
         let mut lines: Vec<_> = starts.chain(ranges).chain(gaps).chain(flushes).chain(damage).collect();
+        lines.extend(self.hand_overs.iter().map(|it| it.line(zone)));
         lines.sort_by_key(|(at, _)| *at);
         let title = format!("archive{}:", self.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default());
         [title].into_iter().chain(lines.into_iter().map(|(_, line)| line)).collect()

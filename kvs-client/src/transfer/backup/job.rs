@@ -39,7 +39,7 @@ pub(super) fn is_set(option: &str) -> bool {
 }
 
 /// Writes the result of a command into the file of `--termination-log`.
-pub(super) fn write_termination_log(path: &Path, message: &Value) -> Result<(), Error> {
+pub(crate) fn write_termination_log(path: &Path, message: &Value) -> Result<(), Error> {
     fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))
 }
 

@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 
 use super::rollout::Rollout;
-use crate::crd::{KvsStore, RolloutMode, UpdateStrategy};
+use crate::crd::{FOLLOWING, KvsStore, RolloutMode, UpdateStrategy};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
 use crate::names::REVISION;
 use crate::problem::{Effect, Problem};
@@ -12,6 +12,7 @@ use crate::runtime::condition::ConditionValue;
 use crate::store::in_place;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
+use crate::store::part::Part;
 use crate::store::shards::Summary;
 
 /// The condition reason while outdated pods wait for a user to delete them.
@@ -19,6 +20,9 @@ pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
 
 /// The condition reason of a store whose members have stopped as its spec requires.
 pub(super) const HIBERNATED: &str = "Hibernated";
+
+/// The condition reason of a standby that keeps up.
+pub(super) const STANDBY: &str = "Standby";
 
 /// The current activity of a store's members.
 pub(super) struct Progress {
@@ -56,6 +60,17 @@ impl Progress {
     pub(super) fn or_waiting(self, shards: &Summary) -> Self {
         let waiting = shards.waiting.as_ref().filter(|_| self.stage == Stage::Stable);
         waiting.map_or(self, |why| Self::new(Stage::Starting, "WaitingForShards", why))
+    }
+
+    /// The pod of a standby that keeps up stays in its init container, which is as the spec requires.
+    pub(super) fn or_following(self, parts: &[Part]) -> Self {
+        let mut conditions = parts.iter().filter_map(|part| part.condition.as_ref());
+        match conditions.find(|(name, value)| *name == FOLLOWING && value.is_true()) {
+            Some((_, value)) if self.stage == Stage::Starting => {
+                Self::new(Stage::Idle, STANDBY, &value.message).with_event()
+            }
+            _ => self,
+        }
     }
 
     /// If nothing else is in progress, reports the slots that move.

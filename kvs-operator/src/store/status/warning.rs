@@ -9,6 +9,7 @@ use crate::names;
 use crate::runtime::condition::ConditionValue;
 use crate::store::apply::NameConflict;
 use crate::store::growth::is_too_large;
+use crate::store::hand_over::standby_name;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
@@ -115,6 +116,12 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
     if store.token_secret.is_some() && store.tls.is_none() {
         let text = "clients send the token of spec.auth unencrypted; set spec.tls";
         warnings.push(("TokenInTheClear", text.to_owned()));
+    }
+    let generates_token = store.spec.auth.as_ref().is_some_and(|auth| auth.generate_token == Some(true));
+    if generates_token && standby_name(store, observed).is_some() {
+        let text = "spec.auth.generateToken gives this standby another token than the running store has, so clients would \
+                    be refused after a hand-over; use tokenSecretRef with the same token in both clusters";
+        warnings.push(("SpecMaySurprise", text.to_owned()));
     }
     if let (Some(tls), Some(Ok(certificate))) = (&store.tls, &observed.secrets.certificate) {
         if !certificate.names_service {

@@ -2,7 +2,7 @@
 //! dashboards and the alert rules are generated from this list or checked against it.
 //!
 //! Invariants: all metrics pass [`Metric::check`]. A store has a series of its own only while it is unavailable (at
-//! most `MOST_NAMED` stores), and for the time of its last backup.
+//! most `MOST_NAMED` stores), while it is a standby, and for the time of its last backup.
 
 use kvs_protocol::metric::Unit::{Count, Flag, Info, Seconds, Timestamp};
 use kvs_protocol::metric::{Kind, Metric, Unit};
@@ -46,11 +46,14 @@ catalogue! {
     OBJECTS_IN_BACKOFF = metric("kvs_operator_objects_in_backoff", Kind::Gauge, Count, &[],
         "Stores, backups and schedules that wait for a retry after an error.", "How many objects can the operator not reconcile?");
     STORES = metric("kvs_operator_stores", Kind::Gauge, Count, &["state"],
-        "Stores by state: ready, degraded (it serves requests but differs from its spec), not_ready, paused (a user holds changes back) or hibernated.",
+        "Stores by state: ready, degraded (it serves requests but differs from its spec), not_ready, paused (a user holds changes back) or hibernated (also a standby).",
         "Are there stores that do not serve requests?");
     STORE_NOT_READY = metric("kvs_operator_store_not_ready_seconds", Kind::Gauge, Seconds, &["store_namespace", "store"],
         "Time since a store stopped serving requests, for the 20 stores with the longest outage. A single series without labels has the value 0 if all stores serve.",
         "Which stores are unavailable, and for how long?");
+    STANDBY = metric("kvs_operator_standby_timestamp_seconds", Kind::Gauge, Timestamp, &["store_namespace", "store"],
+        "Time of the last entry that a standby has applied, in seconds since 1970; 0 before its first base. Only a standby has a series.",
+        "How far is a standby behind?");
     BACKUPS = metric("kvs_operator_backups", Kind::Gauge, Count, &["state"],
         "Backups by state: running, complete, failed (without a newer complete backup of the store), superseded (failed, but a newer backup is complete) or former_store (complete, but its storeId differs from that of the schedule's newest backup).",
         "Have backups failed?");

@@ -1,0 +1,178 @@
+//! `hand-over`: ends the log of a store for a standby. A planned hand-over seals the store, and its archiver then ends
+//! the timeline. A forced one ends the timeline, and the archiver seals the store if it ever returns.
+//!
+//! Invariants:
+//! * The first seal and the first `END` hold, so the command can be repeated, also by two users at once.
+//! * A forced hand-over names its timeline, so a repetition can't end the timeline of the successor.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use kvs_objects::Location;
+use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::archive::{Catalogue, Directory, End, TimelineId, Until};
+use kvs_objects::origin::Wanted;
+use kvs_protocol::ErrorCode;
+use kvs_protocol::archive::{LogRequest, Page};
+use kvs_protocol::hand_over::{HandOver, Successor};
+use kvs_protocol::shards::Slots;
+use kvs_protocol::termination::Refusal;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::page;
+use crate::arguments::HandOverFlags;
+use crate::connection::session::Session;
+use crate::connection::shards::status;
+use crate::error::{Error, cannot_read, cannot_write};
+use crate::output::{Output, print_info};
+use crate::transfer::backup::job::write_termination_log;
+
+/// How often the command asks whether the archive has ended.
+const POLL: Duration = Duration::from_millis(250);
+const HAS_SHARDS: &str = "a store with shards can't be handed over; nothing was changed";
+const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version; upgrade all members";
+
+/// Where a forced hand-over ends an archive.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Cut {
+    pub(crate) timeline: TimelineId,
+    /// The time of the last archived entry.
+    at_ms: u64,
+    /// Whether the timeline was handed over.
+    pub(crate) is_done: bool,
+}
+
+/// Seals a running store, and waits until its archive has ended.
+pub(crate) async fn planned(
+    session: &mut Session,
+    to: Successor,
+    limit: Duration,
+    output: Output,
+) -> Result<(), Error> {
+    if status(session).await?.is_some_and(|shards| shards.count > 1 || shards.map.is_some()) {
+        return Err(Error::Usage(HAS_SHARDS.to_owned()));
+    }
+    let (began, mut page) = (Instant::now(), head(session).await?);
+    if page.seal.is_none() {
+        check_archive(session, &page)?;
+        page = seal(session, to).await?;
+    }
+    loop {
+        let Some(seal) = page.seal else { return Err(Error::Data("the store was restored meanwhile".to_owned())) };
+        let progress = page.progress.clone().unwrap_or_default();
+        refuse_other(progress.handed_over.unwrap_or(seal), to).map_err(Error::Data)?;
+        match progress.handed_over {
+            Some(end) if end.index < seal.index => {
+                return Err(Error::Data(format!("the hand-over to {to} was forced, so {to} may lack the last writes")));
+            }
+            Some(end) => {
+                let text = format!("handed over to {to}: this store serves no key, and the archive has all its writes");
+                return output.report(&text, &json!({"handOver": end}));
+            }
+            None if began.elapsed() >= limit => {
+                let cause = progress.problem.as_deref().unwrap_or("is the archiver running?");
+                let causes = format!(
+                    "it is sealed and serves no key, but its archive has not ended ({cause}); the archiver finishes \
+                     the hand-over when it can, and this command waits again if you repeat it"
+                );
+                return Err(Error::NotReady { place: session.place(), causes });
+            }
+            None => tokio::time::sleep(POLL).await,
+        }
+        // A member may fail meanwhile.
+        page = head(session).await.unwrap_or(page);
+    }
+}
+
+/// Seals a store, unless it is sealed already.
+pub(super) async fn seal(session: &mut Session, to: Successor) -> Result<Page, Error> {
+    match page::fetch(session, LogRequest { seal: Some(to), ..LogRequest::default() }, |_| ()).await {
+        Ok(Page { seal: None, .. }) => Err(Error::Data(OLD_MEMBER.to_owned())),
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
+            Err(Error::Data(OLD_MEMBER.to_owned()))
+        }
+        page => page,
+    }
+}
+
+async fn head(session: &mut Session) -> Result<Page, Error> {
+    page::fetch(session, LogRequest::default(), |_| ()).await
+}
+
+/// A store that is sealed without a working archive would be down in both clusters.
+fn check_archive(session: &Session, page: &Page) -> Result<(), Error> {
+    let fault = match &page.progress {
+        Some(progress) => progress.fault(page.head_at.saturating_sub(page.lead_ms)).or(progress.problem.clone()),
+        None => Some("it has no archiver, or runs an older version".to_owned()),
+    };
+    let causes = fault.map(|fault| format!("{fault}; a hand-over needs a working archive, so nothing was changed"));
+    causes.map_or(Ok(()), |causes| Err(Error::NotReady { place: session.place(), causes }))
+}
+
+fn refuse_other(HandOver { to: other, .. }: HandOver, to: Successor) -> Result<(), String> {
+    if other == to { Ok(()) } else { Err(format!("the store was already handed over to {other}, not to {to}")) }
+}
+
+/// Prints where the archive in `target` ends. With `--timeline`, hands the store over there.
+pub(crate) fn forced(target: &Path, flags: &HandOverFlags, output: Output) -> Result<(), Error> {
+    let cut = Cut::make(target, flags);
+    if let (Err(error), Some(path)) = (&cut, &flags.termination_log) {
+        write_termination_log(path, &error.as_json())?;
+    }
+    let cut = cut?;
+    output.report(&cut.describe(flags.to), &json!({"handOver": cut}))?;
+    let advice = format!("nothing was changed; to accept that loss, add --timeline {}", cut.timeline);
+    match (cut.is_done, &flags.termination_log) {
+        (false, None) => return Err(Error::Usage(advice)),
+        // `kubectl kvs` asks its user, and the Job must not count as failed.
+        (false, Some(_)) => print_info(&advice),
+        (true, _) => {}
+    }
+    Ok(())
+}
+
+impl Cut {
+    fn make(target: &Path, flags: &HandOverFlags) -> Result<Self, Error> {
+        let target = Location::parse(target)?;
+        let refused = |cause| {
+            Error::NotRestorable(Refusal::TimeNotArchived, format!("cannot hand over the archive in {target}: {cause}"))
+        };
+        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
+        let catalogue = Catalogue::read(&target).map_err(|error| cannot_read(target.shown(), &error))?;
+        let catalogue = catalogue.of_store(wanted).map_err(refused)?;
+        let named = flags.timeline.and_then(|id| catalogue.timelines.get(&id)).filter(|it| it.hand_over().is_some());
+        let newest = || {
+            let point = catalogue.resolve(Until::Latest, &Zone::local()).map_err(|(_, cause)| refused(cause))?;
+            Ok::<_, Error>(&catalogue.timelines[&point.parts[0].timeline])
+        };
+        let timeline = named.map_or_else(newest, Ok)?;
+        if timeline.slots_at(u64::MAX).is_some_and(|slots| *slots != Slots::all()) {
+            return Err(Error::Usage(HAS_SHARDS.to_owned()));
+        }
+        let outdated = || refused("another timeline has begun; nothing was changed, so begin again".to_owned());
+        let end = match flags.timeline.zip(timeline.runs.last()) {
+            Some((id, _)) if id != timeline.id => return Err(outdated()),
+            Some((id, run)) => {
+                let end = Directory::new(&target, id).finish(End::after(*run, flags.to));
+                Some(end.map_err(|error| cannot_write(target.shown(), &error))?)
+            }
+            None => timeline.end,
+        };
+        if let Some(end) = end {
+            refuse_other(end.hand_over().ok_or_else(outdated)?, flags.to).map_err(refused)?;
+        }
+        let at_ms = end.map_or(timeline.last_time(), |end| timeline.wall_time(end.index, end.at));
+        Ok(Self { timeline: timeline.id, at_ms, is_done: end.is_some() })
+    }
+
+    /// What the standby gets, and what is lost.
+    pub(crate) fn describe(&self, to: Successor) -> String {
+        let (time, seconds) = (Zone::local().plain(self.at_ms), time::now().saturating_sub(self.at_ms) / 1000);
+        match self.is_done {
+            true => format!("handed over to {to}, with the writes up to {time}"),
+            false => format!("the archive ends at {time}, {seconds} s ago; {to} would lose all writes since then"),
+        }
+    }
+}

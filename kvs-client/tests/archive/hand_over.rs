@@ -1,0 +1,272 @@
+//! Hands stores over to standbys, with a fault at each step.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::thread::{self, JoinHandle};
+
+use kvs_objects::Location;
+use kvs_objects::archive::{Catalogue, Directory, End, time};
+use kvs_protocol::hand_over::Following;
+use kvs_protocol::status::Status;
+use kvs_testing::resp::{Client, Reply, is_error};
+use kvs_testing::{Running, try_http_get};
+
+use super::{Scene, content, progress, ready, spawn};
+use crate::support::s3::S3;
+use crate::support::shards::Shards;
+use crate::support::{Server, free_address, until};
+
+/// A running `kvs-server restore --standby`.
+struct Standby {
+    process: Running,
+    admin: SocketAddr,
+}
+
+impl Standby {
+    /// `place` is the data directory, and any further flags.
+    fn start(scene: &Scene, name: &str, place: &str) -> Self {
+        let admin = free_address();
+        let line = format!("kvs-server restore --from TARGET --standby {name} --admin-addr {admin} --data-dir {place}");
+        Self { process: spawn(&mut scene.command(&line)), admin }
+    }
+
+    fn report(&self) -> Option<Following> {
+        serde_json::from_str::<Status>(&try_http_get(self.admin, "/status").ok()?.1).unwrap().standby
+    }
+
+    fn reaches(&self, at: u64) {
+        until("the standby keeps up", || self.report().filter(|it| it.at_ms >= Some(at) && it.problem.is_none()));
+    }
+
+    fn complains(&self, words: &str) {
+        until(&format!("the standby reports {words}"), || self.report()?.problem.filter(|it| it.contains(words)));
+    }
+
+    fn finishes(mut self) {
+        assert!(until("the standby takes over", || self.process.0.try_wait().unwrap()).success());
+    }
+}
+
+/// Starts an archiver, and waits until the store has its report.
+fn archive(scene: &Scene, server: &Server) -> Running {
+    let archiver = scene.start_archiver(server.addr, "--interval 100ms");
+    let now = time::now();
+    until("the archive works", || {
+        progress(server.addr).filter(|it| it.problem.is_none())?.range_ms.filter(|it| it.1 > now)
+    });
+    archiver
+}
+
+/// Starts a member of a group. `store` may be empty.
+fn member(scene: &Scene, directory: &str, (own, all): (&str, &str), store: &str) -> Server {
+    let mut flags = vec!["--replication-members", all, "--replication-self", own];
+    flags.extend(["--store", store].into_iter().filter(|_| !store.is_empty()));
+    Server::start_with(&scene.path(directory), &flags)
+}
+
+/// Increments a counter until the store is sealed. Returns the last acknowledged value.
+fn count(server: &Server) -> JoinHandle<i64> {
+    let (addr, mut client) = (server.addr, Client::connect(server.addr));
+    thread::spawn(move || {
+        let mut acknowledged = 0;
+        loop {
+            match client.try_ask(&["INCR", "counter"]) {
+                Some(Reply::Number(value)) => acknowledged = value,
+                Some(reply) if is_error(&reply, "READONLY ") => return acknowledged,
+                Some(reply) => assert!(is_error(&reply, "LOADING "), "{reply:?}"),
+                // A member without a leader closes its connections.
+                None => client = Client::connect(addr),
+            }
+        }
+    })
+}
+
+fn is_sealed(server: &Server) {
+    let ask = |line: &str| {
+        let reply = || Client::connect(server.addr).try_ask(&Vec::from_iter(line.split(' ')));
+        until("the store has a leader", || reply().filter(|reply| !is_error(reply, "LOADING ")))
+    };
+    until("the store is sealed", || is_error(&ask("GET counter"), "READONLY ").then_some(()));
+    for line in ["SET key value", "MSET a 1 b 2", "LPUSH jobs one", "DEL counter", "FLUSHALL", "SCAN 0"] {
+        let reply = ask(line);
+        assert!(is_error(&reply, "READONLY "), "{line}: {reply:?}");
+    }
+}
+
+#[test]
+fn a_store_goes_to_another_namespace_and_back_under_load() {
+    let (scene, peer) = (Scene::new(None), || free_address().to_string());
+    let start = |directory: &str, name: &str, peer: String| {
+        ready(member(&scene, directory, (&peer, &peer), &format!("{name}/orders")))
+    };
+    let (mut server, mut total) = (start("0", "east", peer()), 0);
+    // The second standby with the name west must ignore the first hand-over.
+    for (directory, name) in [("1", "west"), ("2", "east"), ("3", "west")] {
+        let _archiver = archive(&scene, &server);
+        let standby =
+            Standby::start(&scene, name, &format!("{directory} --store {name}/orders --from-store east/orders"));
+        standby.reaches(0);
+        let counters = [(); 4].map(|()| count(&server));
+        (0..2).for_each(|_| drop(server.succeed(&format!("hand-over --to {name}"))));
+        total = counters.into_iter().map(|counter| counter.join().unwrap()).fold(total, i64::max);
+        standby.finishes();
+        server = start(directory, name, peer());
+        total += 1;
+        assert_eq!(Client::connect(server.addr).run("INCR counter"), Reply::Number(total));
+    }
+    let _archiver = archive(&scene, &server);
+    assert_eq!(scene.restored("latest"), content(&server));
+}
+
+#[test]
+fn a_hand_over_survives_the_death_of_its_command_archiver_members_and_standby() {
+    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
+    let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");
+    let members = peers.each_ref().map(start).map(ready);
+    drop(archive(&scene, &members[0]));
+    Standby::start(&scene, "west", "west").reaches(0);
+    members[0].succeed("set counter 0");
+    let counters = members.each_ref().map(count);
+    let command = spawn(&mut members[1].client(["hand-over", "--to", "west"]));
+    let total = counters.into_iter().map(|counter| counter.join().unwrap()).fold(0, i64::max);
+    members[2].run(["hand-over", "--to", "west", "--wait", "1ms"]).assert_fails_naming(6, &["has not ended"]);
+    drop((command, members));
+
+    // The founder, which was the leader, stays away.
+    let members = [&peers[1], &peers[2]].map(start);
+    members.iter().for_each(is_sealed);
+    let (standby, _archiver) =
+        (Standby::start(&scene, "west", "west"), scene.start_archiver(members[0].addr, "--interval 50ms"));
+    members[1].succeed("hand-over --to west");
+    standby.finishes();
+    Standby::start(&scene, "west", "west").finishes();
+    assert!(scene.member("west").run(["get", "counter"]).text().trim().parse::<i64>().unwrap() >= total);
+}
+
+/// Runs a command for the standbys `west` and `north` at once. Returns the name that has won, and the other one.
+fn race(scene: &Scene, line: &str) -> [&'static str; 2] {
+    let start = |name| (name, spawn(&mut scene.command(&format!("{line} --to {name}"))));
+    let mut ends = ["west", "north"].map(start).map(|(name, mut it)| (!it.0.wait().unwrap().success(), name));
+    ends.sort_unstable();
+    assert_eq!(ends.map(|(has_failed, _)| has_failed), [false, true]);
+    ends.map(|(_, name)| name)
+}
+
+#[test]
+fn of_two_hand_overs_one_holds_and_a_restore_cancels_it() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    server.run(["hand-over", "--to", "west"]).assert_fails_naming(6, &["nothing was changed"]);
+    server.run(["hand-over", "--to", "the west"]).assert_fails(2);
+    let archiver = archive(&scene, &server);
+    server.succeed("set last write");
+    let expected = content(&server);
+    let [winner, loser] = race(&scene, &format!("kvs-client --addr {} hand-over", server.addr));
+    let standby = Standby::start(&scene, loser, "standby");
+    standby.complains(&format!("handed over to {winner}"));
+    server.succeed(&format!("backup {}", scene.path("backup").display()));
+
+    // A copy of the manifest can neither take the path nor hand it over.
+    let staging = scene.member("staging");
+    let second = scene.start_archiver(staging.addr, "--interval 50ms");
+    until("the copy reports its mistake", || progress(staging.addr)?.problem.filter(|it| it.contains("handed over")));
+    staging.run(["hand-over", "--to", loser]).assert_fails_naming(6, &["another store"]);
+    staging.succeed("set still serving");
+
+    drop((archiver, second, server));
+    scene.succeed("kvs-server restore --replace --from TARGET --until latest --data-dir data");
+    let (restored_at, server) = (time::now(), scene.member("data"));
+    assert_eq!(content(&server), expected);
+    let _archiver = archive(&scene, &server);
+    standby.reaches(restored_at);
+    Standby::start(&scene, winner, "late").reaches(restored_at);
+}
+
+fn force_and_return(scene: &Scene) {
+    let peer = free_address().to_string();
+    let start = || member(scene, "east", (&peer, &peer), "");
+    let east = ready(start());
+    east.succeed("set archived write");
+    let expected = content(&east);
+    drop(archive(scene, &east));
+    east.succeed("set lost write");
+    east.kill();
+    let plan = scene.run("kvs-client hand-over --to west --force TARGET");
+    assert!(plan.code == Some(2) && plan.text().contains("would lose all writes since"), "{}", plan.errors);
+    let timeline = plan.errors.split_whitespace().next_back().unwrap();
+    let force = format!("kvs-client hand-over --force TARGET --timeline {timeline}");
+    let [winner, _] = race(scene, &force);
+    Standby::start(scene, winner, "west").finishes();
+    let west = scene.member("west");
+    assert_eq!(content(&west), expected);
+    drop(archive(scene, &west));
+    scene.succeed(&format!("{force} --to {winner}"));
+    west.succeed("set later write");
+
+    let east = start();
+    let _archivers = [scene.start_archiver(east.addr, "--interval 50ms"), archive(scene, &west)];
+    is_sealed(&east);
+    east.run(["hand-over", "--to", winner]).assert_fails_naming(7, &["was forced"]);
+    assert_eq!(scene.restored("latest"), content(&west));
+}
+
+#[test]
+fn a_store_that_returns_after_a_forced_hand_over_is_sealed() {
+    force_and_return(&Scene::new(None));
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_hand_over_is_forced_in_a_bucket() {
+    force_and_return(&Scene::new(Some(S3::start(&[]))));
+}
+
+#[test]
+fn uploads_during_a_forced_hand_over_are_dropped() {
+    let scene = Scene::new(None);
+    let server = scene.member("east");
+    server.succeed("set key kept");
+    let (_archiver, expected) = (archive(&scene, &server), content(&server));
+    // These are the two steps of the command.
+    let target = Location::Local(scene.path("target"));
+    let (id, listed) = Catalogue::read(&target).unwrap().timelines.pop_first().unwrap();
+    let standby = Standby::start(&scene, "west", "west");
+    standby.reaches(0);
+    server.succeed("set key dropped");
+    standby.reaches(time::now());
+    Directory::new(&target, id).finish(End::after(*listed.runs.last().unwrap(), "west".parse().unwrap())).unwrap();
+    is_sealed(&server);
+    standby.finishes();
+    assert_eq!([content(&scene.member("west")), scene.restored("latest")], [expected.clone(), expected]);
+    assert!(scene.succeed("kvs-client backups TARGET").contains("later entries were dropped"));
+}
+
+#[test]
+fn a_standby_never_starts_without_the_last_object() {
+    let scene = Scene::new(None);
+    let standby = Standby::start(&scene, "west", "west");
+    standby.complains("there is no archive");
+    drop(standby);
+    let server = scene.member("east");
+    let _archiver = archive(&scene, &server);
+    ["set last write", "hand-over --to west"].iter().for_each(|line| drop(server.succeed(line)));
+    let last = scene.objects().pop().unwrap();
+    fs::rename(&last, scene.path("aside")).unwrap();
+    let standby = Standby::start(&scene, "west", "west");
+    standby.complains("lacks the last entries");
+    fs::write(&last, "damage").unwrap();
+    standby.complains("is damaged");
+    fs::rename(scene.path("aside"), last).unwrap();
+    standby.finishes();
+    scene.member("west").run(["get", "last"]).assert_prints("write\n");
+}
+
+#[test]
+fn shards_are_not_handed_over() {
+    let scene = Scene::new(None);
+    let shards = Shards::new(2).start_all(scene.here.path(), "shard-");
+    let _archiver = scene.archive(&shards[0], "1d");
+    shards[0].run(["hand-over", "--to", "west"]).assert_fails_naming(2, &["shards"]);
+    scene.run("kvs-client hand-over --to west --force TARGET").assert_fails_naming(2, &["shards"]);
+    Standby::start(&scene, "west", "west").complains("shards");
+}

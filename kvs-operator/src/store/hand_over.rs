@@ -1,0 +1,80 @@
+//! Describes both ends of a hand-over: a standby, in the condition `Following`, and a store that was sealed. The operator
+//! takes no part in the hand-over itself.
+//!
+//! Invariant: `Following` holds only if the standby has just responded, with a recent entry and without a problem.
+
+use k8s_openapi::jiff::Timestamp;
+use kvs_protocol::hand_over::{Following, MAX_STANDBY_LAG_MS};
+
+use super::evidence::Evidence;
+use super::member_poller::poll_standby;
+use super::observe::Observed;
+use super::part::{Part, RETRY};
+use super::restore::BootstrapSource;
+use super::validate::ValidStore;
+use crate::crd::{FOLLOWING, KvsStore};
+use crate::diagnosis::explain;
+use crate::problem::{Effect, Problem};
+use crate::runtime::condition::ConditionValue;
+
+/// The name of a store that waits for a hand-over.
+pub(super) fn standby_name<'a>(store: &'a ValidStore, observed: &Observed) -> Option<&'a str> {
+    let Observed { source, stateful_set, pods, .. } = observed;
+    let name = store.spec.bootstrap.as_ref()?.standby.as_deref()?;
+    (*source != BootstrapSource::None && source.restored(stateful_set.as_ref(), pods).is_none()).then_some(name)
+}
+
+/// Also returns `status.followedUntil`.
+pub(super) async fn reconcile(
+    store: &KvsStore,
+    valid: &ValidStore,
+    observed: &Observed,
+    evidence: &Evidence,
+) -> (Part, Option<String>) {
+    let Some(name) = standby_name(valid, observed).filter(|_| valid.is_running()) else {
+        return (Part { fault: sealed(evidence), ..Part::default() }, None);
+    };
+    let report = match observed.pods.first() {
+        Some(pod) => poll_standby(store, pod).await,
+        None => None,
+    };
+    let applied = report.as_ref().and_then(|report| Timestamp::from_second((report.at_ms? / 1000).cast_signed()).ok());
+    let until = applied.or_else(|| store.status.as_ref()?.followed_until.as_ref()?.parse().ok());
+    // The condition Degraded reports these causes by itself.
+    let of_pod = || explain(observed.pods.first()?, None).filter(|problem| problem.effect != Effect::Waits);
+    let (value, fault) = match (observed.source.problem().cloned().or_else(of_pod), problem(report, until)) {
+        (Some(cause), _) => (ConditionValue::because_of(&cause), None),
+        (None, Some(own)) => (ConditionValue::because_of(&own), Some(own).filter(|own| own.effect != Effect::Waits)),
+        (None, None) => {
+            let message = format!("The standby {name} keeps up with the archive, and starts after a hand-over to it");
+            (ConditionValue::yes("Following", message), None)
+        }
+    };
+    (Part { condition: Some((FOLLOWING, value)), fault, next_reconcile: Some(RETRY) }, until.map(|it| it.to_string()))
+}
+
+/// Why a standby does not keep up. `until` is the time of the last entry that it has ever reported.
+fn problem(report: Option<Following>, until: Option<Timestamp>) -> Option<Problem> {
+    let late = until.filter(|until| Timestamp::now().duration_since(*until).as_millis() > MAX_STANDBY_LAG_MS.into());
+    let cause = match report {
+        Some(Following { problem: Some(problem), .. }) => {
+            return Some(Problem::degrades("StandbyFailing", format!("The standby can't follow: {problem}")));
+        }
+        Some(Following { at_ms: Some(_), .. }) if late.is_none() => return None,
+        Some(Following { at_ms: Some(_), .. }) => "it is catching up, or the running store no longer archives",
+        Some(_) => "it is downloading a base",
+        None => "its pod does not respond at the admin port",
+    };
+    Some(match late {
+        Some(until) => Problem::degrades("StandbyLate", format!("The standby lacks the writes since {until}; {cause}")),
+        None => Problem::waits("StandbyStarting", format!("The standby does not follow yet; {cause}")),
+    })
+}
+
+fn sealed(evidence: &Evidence) -> Option<Problem> {
+    let to = evidence.views.values().find_map(|view| view.sealed_for)?;
+    let message = format!(
+        "The store was handed over to {to}, and serves no key; when {to} serves, delete this store and its PVCs"
+    );
+    Some(Problem::degrades("HandedOver", message))
+}

@@ -1,0 +1,71 @@
+//! Serves the admin port of a standby, which has only `/status`.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use kvs_protocol::hand_over::Following;
+use kvs_protocol::status::Status;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+use super::{Admin, response};
+use crate::error::ServerError;
+use crate::limits::{ADMIN_DEADLINE, ADMIN_HEAD_BYTES, MAX_ADMIN_CONNECTIONS};
+use crate::socket::address_in_pod;
+
+/// The pause after a failed accept, as when no file descriptor is free.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+impl Admin {
+    /// Reports the progress of the standby of `store`.
+    pub(crate) fn of_standby(
+        addr: SocketAddr,
+        store: Option<&str>,
+        progress: watch::Receiver<Following>,
+    ) -> Result<Self, ServerError> {
+        let status = Status {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            state: "standby".to_owned(),
+            store: store.map(str::to_owned),
+            read_only: Some(false),
+            ..Status::default()
+        };
+        Self::start_with(address_in_pod(addr, store), |listener| serve(listener, status, progress))
+    }
+}
+
+async fn serve(listener: TcpListener, status: Status, progress: watch::Receiver<Following>) {
+    let mut clients = VecDeque::new();
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        let status = Status { standby: Some(progress.borrow().clone()), ..status.clone() };
+        clients.push_back(tokio::spawn(respond(stream, status)));
+        if clients.len() > MAX_ADMIN_CONNECTIONS {
+            clients.pop_front().inspect(|oldest| oldest.abort());
+        }
+    }
+}
+
+async fn respond(stream: TcpStream, status: Status) {
+    let service = service_fn(|request: Request<Incoming>| {
+        std::future::ready(Ok::<_, Infallible>(match request.uri().path() {
+            "/status" => response(StatusCode::OK, "application/json", format!("{}\n", serde_json::json!(status))),
+            _ => response(StatusCode::NOT_FOUND, "text/plain", "a standby has only /status\n"),
+        }))
+    });
+    let connection = http1::Builder::new()
+        .keep_alive(false)
+        .max_buf_size(ADMIN_HEAD_BYTES)
+        .serve_connection(TokioIo::new(stream), service);
+    let _ = tokio::time::timeout(ADMIN_DEADLINE, connection).await;
+}
