@@ -17,7 +17,7 @@ use crate::arguments::LocalRestoreFlags;
 use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
-use crate::output::Output;
+use crate::output::{Output, print_info};
 use crate::transfer::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
@@ -38,12 +38,22 @@ pub(crate) async fn run(
         KeyRestore { session, selection, flags: &flags.keys, is_confirmed: flags.yes, declined_code: 1, output };
     let (target, zone) = (Location::parse(&flags.from)?, Zone::local());
     let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
+    let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
     let (description, size) = match flags.until {
+        None if Resolved::find(&target, Until::Latest, wanted, &zone).is_ok() => {
+            let advice = "name a time with --until; `kvs-server history` lists the changes of a key";
+            return Err(Error::Usage(format!("{target} is an archive, and not one backup; {advice}")));
+        }
         None => (format!("the backup {target}"), "a copy of the backup".to_owned()),
         Some(until) => {
             wait_for_archive(&mut restore, until).await?;
-            let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
             let point = Resolved::find(&target, until, wanted, &zone)?;
+            if restore.archive().await.is_none() {
+                print_info("the store reports no archive, so this one may belong to another store; check the address");
+            }
+            if let Some(flushed) = point.flush.and_then(|flush| flush.database).filter(|it| *it != selection.database) {
+                print_info(&format!("that flush was of database {flushed}, and these keys are of another; check --db"));
+            }
             source.extend(point.server_flags().into_iter().map(OsString::from));
             let owner = point.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default();
             let description = format!("the state of {} (archive{owner} in {target})", point.describe(&zone));

@@ -55,6 +55,15 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     };
 
     at(&before, "--prefix cart: --replace", 1, "1 to create, 2 to replace");
+    at(&before, "--prefix cart:", 1, "cart:1 (hash, 1 element): the present value stays");
+    scene.restore_keys(&server, "--from TARGET --key jobs --yes", 2, "name a time with --until");
+    let (tokens, flags) = (scene.path("tokens"), format!("--from TARGET --until {before} --key jobs --yes"));
+    fs::write(&tokens, "tokens: [{name: viewer, role: read, token: only-for-reading-1}]").unwrap();
+    fs::write(scene.path("token"), "only-for-reading-1").unwrap();
+    let other = Server::start_with(&scene.path("other"), &[format!("--auth-tokens={}", tokens.display())]);
+    let refused = run(&mut scene.restore_command(&other, &format!("{flags} --token-file token")));
+    assert!(refused.code != Some(0) && refused.text().is_empty(), "{refused:?}");
+    assert!(refused.errors.contains("another store") && refused.errors.contains("write"), "{refused:?}");
     at(&before, "--key jobs --yes", 1, "--as PREFIX");
     at(&after, "--key jobs --key events --replace --yes", 1, "lacks the key 'events'");
     at(&before, "--prefix cart:* --yes", 1, "not a wildcard");

@@ -28,6 +28,9 @@ const NAME: &str = "the temporary file with the old keys";
 /// The number of keys that a survey describes.
 const MAX_EXAMPLES: usize = 5;
 
+/// The name, the type and the size of a key.
+type Described = (Vec<u8>, &'static str, usize);
+
 /// Keys in the format of an export.
 pub(crate) struct OldKeys(File);
 
@@ -39,8 +42,8 @@ pub(crate) struct Survey {
     pub(crate) existing: u64,
     /// Whether the new name of any key is in another slot than its old one.
     pub(crate) changes_slots: bool,
-    /// The new name, the type and the size of the first keys.
-    pub(crate) examples: Vec<(Vec<u8>, &'static str, usize)>,
+    /// The first keys, each with whether its new name exists.
+    pub(crate) examples: Vec<(Described, bool)>,
     /// The patterns that match no key.
     pub(crate) unmatched: Vec<Pattern>,
 }
@@ -72,16 +75,19 @@ impl OldKeys {
         let compare = async {
             let (mut survey, mut elements) = (Survey { unmatched: selection.patterns.clone(), ..Survey::default() }, 0);
             while let Some(batch) = batches.next().await {
-                let mut names = Vec::new();
+                let (mut names, mut examples) = (Vec::new(), Vec::new());
                 for (key, kind, size) in completed(batch, &mut elements) {
                     let name = [prefix, &key].concat();
                     survey.unmatched.retain(|pattern| !pattern.matches(&key));
                     survey.changes_slots |= slot_of(&name) != slot_of(&key);
-                    survey.examples.extend((survey.examples.len() < MAX_EXAMPLES).then(|| (name.clone(), kind, size)));
+                    examples.extend(
+                        (survey.examples.len() + examples.len() < MAX_EXAMPLES).then(|| (name.clone(), kind, size)),
+                    );
                     names.push(name);
                 }
                 if !names.is_empty() {
                     let found = databases::has_keys(session, selection.database, &names).await?;
+                    survey.examples.extend(examples.into_iter().zip(found.iter().copied()));
                     survey.keys += names.len() as u64;
                     survey.existing += found.into_iter().map(u64::from).sum::<u64>();
                 }
@@ -118,7 +124,7 @@ impl OldKeys {
 }
 
 /// The keys that a batch completes, each with its type and size. `elements` counts those of an incomplete collection.
-fn completed(batch: Batch, elements: &mut usize) -> Vec<(Vec<u8>, &'static str, usize)> {
+fn completed(batch: Batch, elements: &mut usize) -> Vec<Described> {
     let strings = batch.requests.into_iter().filter_map(|request| {
         let Verb::Update(update) = request.verb else { return None };
         let Update { key, action: Action::Set { value, .. }, .. } = *update else { return None };

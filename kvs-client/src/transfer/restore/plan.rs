@@ -17,11 +17,13 @@ use crate::connection::shards::{self, Router};
 use crate::error::Error;
 use crate::escape::{self, excerpt};
 use crate::output::{self, Output, print_info};
-use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::collection::{StoreEndpoint, for_each_key};
 use crate::transfer::import::{OldKeys, Survey};
 
 /// The first restored write follows the time that undoes it by at least this pause.
 const UNDO_MARGIN: Duration = Duration::from_millis(2);
+/// Removing this key, which does not exist, shows whether the client may write.
+const PROBE_KEY: &[u8] = b"kvs-client-probe.kvs-client-partial";
 
 /// A restore of some keys into a running store.
 pub(crate) struct KeyRestore<'a> {
@@ -39,6 +41,7 @@ impl KeyRestore<'_> {
     pub(crate) async fn begin(&mut self, source: &str, scratch: &str) -> Result<(), Error> {
         let Selection { database, patterns } = self.selection;
         databases::has_keys(&mut self.session, *database, &[patterns[0].start.clone()]).await?;
+        for_each_key(&mut StoreEndpoint::new(&self.session), (*database).into(), b"DEL", &[PROBE_KEY.into()]).await?;
         let (keys, store) = (Vec::from_iter(patterns.iter().map(describe)).join(" and "), self.session.target_name());
         self.print(&[
             format!("plan: restore {keys} in database {database} of {store} from {source}"),
@@ -122,11 +125,15 @@ impl KeyRestore<'_> {
     ) -> Vec<String> {
         let fate = if self.flags.replace { "to replace" } else { "existing, which stay" };
         let mut lines = vec![format!("keys: {} to create, {existing} {fate}; no key is removed", keys - existing)];
-        lines.extend(
-            examples
-                .iter()
-                .map(|(key, kind, size)| format!("  {} ({})", excerpt(key), describe_size(kind, *size as u64))),
-        );
+        let if_existing = if self.flags.replace { ": replaces the present value" } else { ": the present value stays" };
+        lines.extend(examples.iter().map(|((key, kind, size), exists)| {
+            format!(
+                "  {} ({}){}",
+                excerpt(key),
+                describe_size(kind, *size as u64),
+                if *exists { if_existing } else { "" }
+            )
+        }));
         if let more @ 1.. = keys - examples.len() as u64 {
             lines.push(format!("  and {more} more"));
         }
