@@ -104,6 +104,10 @@ impl ExpiryRemover {
         // offset is below `appended`, so this search or its retry reads the record.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
+        // A member delays its writes, so a busy segment would otherwise be searched again after each `RETRY_MS`.
+        if segment.written.load(Ordering::Acquire) < appended {
+            self.reader.log.commit.commit();
+        }
         let (mut expired, mut later) = (Vec::new(), Vec::new());
         let remove = |keys: Vec<Vec<u8>>| {
             let reads = Operation::all(keys.into_iter().map(|key| Operation::Get { key }));
