@@ -143,9 +143,10 @@ fn metrics_match_the_catalogue_and_are_well_formed() {
     let (code, text) = server.admin("/metrics");
     assert_eq!(code, 200);
     let families = families(&text);
-    // Only servers that replicate their data, or have shards, have these metrics.
-    let is_of_groups =
-        |name: &str| ["kvs_replication_", "kvs_shard_", "kvs_archive_"].iter().any(|it| name.starts_with(it));
+    // Only servers that replicate their data, or have shards or named queues, have these metrics.
+    let is_of_groups = |name: &str| {
+        ["kvs_replication_", "kvs_shard_", "kvs_archive_", "kvs_queue_"].iter().any(|it| name.starts_with(it))
+    };
     assert!(!families.keys().any(|name| is_of_groups(name)));
     for metric in catalogue::ALL.iter().filter(|metric| !is_of_groups(metric.name)) {
         let (kind, samples) = families.get(metric.name).unwrap_or_else(|| panic!("{} is missing", metric.name));

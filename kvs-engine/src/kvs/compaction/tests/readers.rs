@@ -61,7 +61,13 @@ fn a_file_with_readers_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(dir.path(), options()).unwrap();
     fill(&store, 0..KEYS, 0);
-    let held = hold(&store);
+    // Segments are sealed in the background, so a busy machine needs more writes for them.
+    let refill = |_| {
+        fill(&store, 0..KEYS, 0);
+        hold(&store)
+    };
+    let held =
+        std::iter::once(hold(&store)).chain((0..100).map(refill)).find(|held| held.len() > 3).unwrap_or_default();
     assert!(held.len() > 3, "the compaction must need several steps");
     for round in 1..4 {
         fill(&store, (0..KEYS).step_by(2), round);
