@@ -5,7 +5,8 @@
 //! Compactions start when enough space is reclaimable ([`trigger`]), and continue until another one would free too
 //! little. [`picker`] chooses the segments, and [`step`] rewrites them. Checkpoints are written between steps.
 //!
-//! Two rules cover a full disk:
+//! Three rules cover a full disk:
+//! * before writes are refused, a compaction is due if it frees a segment cheaply, and runs at the highest rate;
 //! * while writes are refused, a compaction is due as soon as it can free the missing space. It then accepts a smaller
 //!   gain, and runs at the highest rate;
 //! * a step may use the space of the ballast file, which reserves disk space for this case. If the step's output still
@@ -50,6 +51,8 @@ const MIN_SEAL_INTERVAL: Duration = Duration::from_secs(10);
 const MIN_GAIN_PERCENT: u64 = 10;
 /// Replaces `MIN_GAIN_PERCENT` while the disk is full and writes are refused.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
+/// A compaction is cheap for a segment of which at least this percentage is reclaimable.
+pub(super) const CHEAP_PERCENT: u64 = 25;
 /// While the cache is evicted, kept removals are dropped when they take `1 / MAX_KEPT_SHARE` of the log.
 const MAX_KEPT_SHARE: u64 = 8;
 
@@ -123,7 +126,7 @@ impl Compactor {
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
             let is_due = |bytes| is_due(bytes, record_bytes, &self.options);
-            let is_wanted = is_due(reclaimable_bytes) || self.can_free_missing_space();
+            let is_wanted = is_due(reclaimable_bytes) || self.can_free_missing_space() || self.can_prevent_refusals();
             let has_gained = !self.background.is_closed()
                 && (is_wanted && self.compact_most_reclaimable()? || is_due(removal_bytes) && self.drop_removals()?);
             if !has_gained {
@@ -173,6 +176,14 @@ impl Compactor {
         missing_bytes > 0
             && self.options.compaction_threshold_bytes != u64::MAX
             && self.candidates().iter().map(|segment| segment.reclaimable_bytes()).sum::<u64>() >= missing_bytes
+    }
+
+    /// Whether the volume runs short, and automatic compactions can free space cheaply. With a cache, the evictor decides.
+    fn can_prevent_refusals(&self) -> bool {
+        self.options.compaction_threshold_bytes != u64::MAX
+            && self.options.cache.is_none()
+            && self.log.space.nears_reserve()
+            && self.reclaimable_bytes(CHEAP_PERCENT) >= self.options.segment_bytes
     }
 
     /// Compacts the segments with the largest share of reclaimable space. Returns the result of
@@ -255,7 +266,8 @@ impl Compactor {
 
     /// Applies the rate limit after `bytes` bytes of input.
     fn throttle(&self, limiter: &mut RateLimiter, bytes: u64) -> Result<()> {
-        let bytes_per_second = self.usage.background_bytes_per_second(self.log.space.is_read_only(), &self.options);
+        let is_urgent = self.log.space.is_read_only() || self.log.space.nears_reserve();
+        let bytes_per_second = self.usage.background_bytes_per_second(is_urgent, &self.options);
         let pause = limiter.count(bytes, bytes_per_second);
         self.counters.locked().compaction_throttled_us += microseconds(pause);
         self.background.pause(pause)

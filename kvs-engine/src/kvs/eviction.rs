@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-use super::compaction::Compactor;
+use super::compaction::{CHEAP_PERCENT, Compactor};
 use super::expiry::{ExpiryRemover, KEYS_AT_ONCE};
 use super::headroom::{Headroom, Shortage};
 use super::index::TRASH_SPACE;
@@ -19,8 +19,6 @@ use crate::round::Work;
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, Lock as _};
 
-/// Compaction alone is cheap for a segment of which at least this percentage is reclaimable.
-const CHEAP_PERCENT: u64 = 25;
 /// How long the evictor waits for the sweep to free the pages of evicted collections.
 const SWEEP_TIME: Duration = Duration::from_secs(2);
 /// Replaces `SWEEP_TIME` when nothing else is left to evict.

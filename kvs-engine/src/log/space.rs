@@ -112,6 +112,12 @@ impl SpaceManager {
         reserve_of(self.storage.volume_bytes())
     }
 
+    /// Whether less than two reserves are free, so that growth may soon be refused.
+    pub(crate) fn nears_reserve(&self) -> bool {
+        let reserve_bytes = self.reserve_bytes();
+        reserve_bytes > 0 && self.storage.free_bytes() < 2 * reserve_bytes
+    }
+
     /// Refuses growth if less than the reserve is free. The reserve is never larger than the log's `live_bytes`, so
     /// that an empty store accepts writes.
     pub(super) fn check_reserve(&self, live_bytes: impl FnOnce() -> u64) -> Result<()> {

@@ -108,3 +108,15 @@ fn a_stalled_copy_does_not_shrink_the_cache() {
     assert!(store.count().unwrap() > keys * 9 / 10);
     receive(&copy, |_| ()).unwrap();
 }
+
+#[test]
+fn a_volume_that_runs_short_is_compacted_before_a_write_is_refused() {
+    let volume = Volume::new(8 << 20, 0);
+    let options = Options { segment_bytes: 64 << 10, ..Options::default() };
+    let store = KvStore::open_storage(volume.clone(), options).unwrap();
+    // A third of the log is then reclaimable, which alone starts no compaction. The reserve is 1 MiB.
+    for number in (0..1_000).cycle().take(1_700).take_while(|_| volume.free_bytes() > 1_600 << 10) {
+        store.set(number.to_string(), [b'x'; 4_000]).unwrap();
+    }
+    wait_until("a compaction has run", || store.stats().compactions > 0);
+}
