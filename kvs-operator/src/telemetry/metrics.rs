@@ -230,6 +230,7 @@ mod tests {
         metrics.count_write("StatefulSet", "apply", Ok(()));
         metrics.count_watch_error("Pod");
         metrics.last_backup.with_label_values(&["shop", "orders"]).set(1);
+        metrics.standbys.with_label_values(&["shop", "orders"]).set(1);
         let text = String::from_utf8(metrics.text().unwrap()).unwrap();
         for metric in catalogue::ALL {
             metric.check().unwrap();
