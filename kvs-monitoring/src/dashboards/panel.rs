@@ -81,10 +81,12 @@ pub struct Panel {
 }
 
 impl Panel {
-    /// Whether only a store with shards, an archive or named queues has data for this panel.
+    /// Whether only a standby, or a store with shards, an archive or named queues, has data for this panel.
     pub(crate) fn is_optional(&self) -> bool {
         self.queries.iter().all(|(expression, _)| {
-            ["kvs_shard_", "kvs_archive_", "kvs_queue_"].iter().any(|it| expression.contains(it))
+            ["kvs_shard_", "kvs_archive_", "kvs_queue_", "kvs_operator_standby_"]
+                .iter()
+                .any(|it| expression.contains(it))
         })
     }
 }
