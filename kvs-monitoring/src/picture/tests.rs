@@ -13,8 +13,8 @@ fn each_picture_in_docs_shows_every_panel_of_a_healthy_store() {
             let title = format!(">{}<title>", escaped(panel.title));
             assert!(picture.contains(&title), "{}: make dashboards draws {}", dashboard.name, panel.title);
         }
-        // A healthy store has no outage to list.
-        let empty = usize::from(dashboard.name == "operator");
+        // A healthy store has no outage to list, and is not a standby.
+        let empty = usize::from(dashboard.name == "operator") + picture.matches(">Lag of standby stores<").count();
         assert_eq!(picture.matches("nothing to show").count(), empty, "panels of {} without data", dashboard.name);
         for level in [Level::Neutral, Level::Warning, Level::Critical] {
             assert!(!picture.contains(tile::colour(level)), "{} has a tile that is {level:?}", dashboard.name);

@@ -49,11 +49,12 @@ fn judge(text: &str) -> String {
 /// A reflector cache with some stores in each state.
 fn stores() -> reflector::Store<KvsStore> {
     let (reader, mut writer) = reflector::store();
-    let states: [(u64, [[&str; 3]; 2]); 4] = [
+    let states: [(u64, [[&str; 3]; 2]); 5] = [
         (5, [["Available", "True", "MembersAnswer"], ["Ready", "True", "AsAsked"]]),
         (1, [["Available", "False", "Unschedulable"], ["Ready", "False", "Unschedulable"]]),
         (2, [["Available", "True", "MembersAnswer"], ["Paused", "True", "Asked"]]),
         (3, [["Available", "False", "Hibernated"], ["Ready", "False", "Hibernated"]]),
+        (1, [["Available", "False", "Standby"], ["Following", "True", "Standby"]]),
     ];
     for (state, (count, conditions)) in states.iter().enumerate() {
         let conditions = conditions.map(|[kind, status, reason]| {

@@ -82,7 +82,9 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let results: Asked = until("every query has a result", RESULT_LIMIT, async || {
         round += 1;
         generate_load(&store, round).await?;
-        let results = blocking(move || ask::everything(&api, 1, RANGE)).await?;
+        let mut results = blocking(move || ask::everything(&api, 1, RANGE)).await?;
+        // This cluster has no standby. The same test in kvs-monitoring has one.
+        results.silent.retain(|query| !query.starts_with("alert KvsStandbyLate"));
         if results.silent.is_empty() { Ok(results) } else { Err(NotYet(format!("\n{}", results.silent.join("\n")))) }
     })
     .await?;
