@@ -16,7 +16,7 @@ def sample:
   resolved | . as $shape |
   if has("enum") then .enum[0]
   elif types[0] == "string" then
-    first(words[] | select(length <= ($shape.maxLength // 65536) and test($shape.pattern // "")))
+    first(words[] | select(length >= ($shape.minLength // 0) and length <= ($shape.maxLength // 65536) and test($shape.pattern // "")))
   elif types[0] == "integer" then [.minimum // 0, 1] | max
   elif types[0] == "boolean" then true
   elif types[0] == "array" then [.items | sample]
