@@ -322,7 +322,7 @@ pub(super) async fn deleted_namespace_returns(namespace: Namespace) -> TestResul
 }
 
 /// Creates the store `orders` with an archive, and waits until that archive can be restored.
-async fn archived(namespace: &Namespace, mut spec: Value) -> Result<(S3Server, Store), Failure> {
+pub(super) async fn archived(namespace: &Namespace, mut spec: Value) -> Result<(S3Server, Store), Failure> {
     let (server, store) = (S3Server::start(namespace, "https").await?, namespace.store("orders"));
     server.create_secret(namespace).await?;
     spec["archive"] = json!({"target": {"objectStorage": server.object_storage()}, "keep": "1d"});
@@ -346,21 +346,25 @@ fn restore(store: &Store, flags: &[&str]) -> Program {
     plugin(store, "restore", &["orders", "--in-place"]).args(flags).env_var("TZ", "UTC").limit(RESTORE_LIMIT)
 }
 
-/// tests/clients/node/going_back.js, on a node of the cluster.
-struct Application(Background);
+/// A program of tests/clients/node, on a node of the cluster.
+pub(super) struct Application(Background);
 
 impl Application {
     async fn start(store: &Store, mode: &str) -> Result<Self, Failure> {
+        Self::run(store, &format!("going_back.js orders.{}.svc {mode}", store.namespace.name)).await
+    }
+
+    /// Runs a command line on the node of a member.
+    pub(super) async fn run(store: &Store, line: &str) -> Result<Self, Failure> {
         first_with_role(store, "Leader").await?;
         let (cluster, node) = (&store.namespace.cluster, members(store).await?.remove(0)["node"].take());
         let network = cluster.network_of(node.as_str().unwrap_or_default());
-        let host = format!("orders.{}.svc", store.namespace.name);
-        let line = format!("exec nsenter --net={network} node tests/clients/node/going_back.js {host} {mode}");
+        let line = format!("exec nsenter --net={network} node tests/clients/node/{line}");
         let modules = cluster.settings.tools.join("clients/node/node_modules");
         cluster.shell(&line).env_var("NODE_PATH", modules).limit(READY_LIMIT).start().map(Self)
     }
 
-    async fn ask(&mut self, command: &str) -> Result<u64, Failure> {
+    pub(super) async fn ask(&mut self, command: &str) -> Result<u64, Failure> {
         if let Some(input) = &mut self.0.input {
             input.write_all(format!("{command}\n").as_bytes()).await.map_err(Failure::io("asking the application"))?;
         }

@@ -50,6 +50,7 @@ mod retention;
 mod s3_server;
 mod serving;
 mod shards;
+mod standby;
 mod strategy;
 mod validation;
 
@@ -147,6 +148,9 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_with_some_keys", going_back::some_keys_return).with_limit(PAGE_LIMIT),
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
+        Test::new("a_standby_gets_the_store_and_gives_it_back", standby::there_and_back).with_limit(PAGE_LIMIT),
+        Test::new("a_standby_replaces_a_lost_store", standby::region_is_lost).with_limit(PAGE_LIMIT),
+        Test::new("a_standby_gets_a_large_store", standby::large_store).with_limit(PAGE_LIMIT),
         Test::new("the_job_of_the_documents_moves_from_redis", moving::job_follows_redis),
         Test::new("new_volumes_keep_the_mark_of_a_restore", new_volumes::keep_the_mark_of_a_restore)
             .with_limit(PAGE_LIMIT),
