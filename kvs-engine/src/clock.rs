@@ -15,6 +15,7 @@ use crate::sync::StdArc;
 const MIN_LEAD_MS: u64 = 1_000;
 /// The value of `State::followed_lead_ms` while the clock follows no other clock.
 const NOT_FOLLOWING: u64 = u64::MAX;
+const NS_PER_MS: u64 = 1_000_000;
 
 /// The clock that decides whether a key has expired. It counts milliseconds since 1970.
 #[derive(Clone, Default)]
@@ -23,29 +24,37 @@ pub struct Clock {
     state: Option<StdArc<State>>,
 }
 
-/// The current time is `passed_ms() + offset_ms`.
+/// The current time is `passed_ns() + offset_ns`. With rounded parts, the sum would run up to a millisecond ahead, and a
+/// write could get a time after its acknowledgement.
 struct State {
-    machine_time: Box<dyn Fn() -> u64 + Send + Sync>,
+    machine_ns: Box<dyn Fn() -> u64 + Send + Sync>,
     /// The start of the monotonic time; `None` in a clock for tests, where time does not pass by itself.
     began: Option<Instant>,
     /// Grows when the machine's clock jumps forward, unless this clock follows another one.
-    offset_ms: AtomicU64,
+    offset_ns: AtomicU64,
     /// The lead of the followed clock over the clock of its machine.
     followed_lead_ms: AtomicU64,
 }
 
-static SYSTEM: LazyLock<State> = LazyLock::new(|| {
-    let machine_time = || milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-    State::new(Box::new(machine_time), Some(Instant::now()))
-});
+static SYSTEM: LazyLock<State> = LazyLock::new(State::system);
 
 impl State {
-    fn new(machine_time: Box<dyn Fn() -> u64 + Send + Sync>, began: Option<Instant>) -> Self {
-        Self { machine_time, began, offset_ms: AtomicU64::new(0), followed_lead_ms: AtomicU64::new(NOT_FOLLOWING) }
+    fn new(machine_ns: Box<dyn Fn() -> u64 + Send + Sync>, began: Option<Instant>) -> Self {
+        Self { machine_ns, began, offset_ns: AtomicU64::new(0), followed_lead_ms: AtomicU64::new(NOT_FOLLOWING) }
     }
 
-    fn passed_ms(&self) -> u64 {
-        self.began.map_or(0, |began| milliseconds(began.elapsed()))
+    fn system() -> Self {
+        let machine_ns = || nanoseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        Self::new(Box::new(machine_ns), Some(Instant::now()))
+    }
+
+    fn passed_ns(&self) -> u64 {
+        self.began.map_or(0, |began| nanoseconds(began.elapsed()))
+    }
+
+    /// The offset with which this millisecond begins now.
+    fn offset_for(&self, time_ms: u64) -> u64 {
+        time_ms.saturating_mul(NS_PER_MS).saturating_sub(self.passed_ns())
     }
 
     fn followed_lead_ms(&self) -> Option<u64> {
@@ -57,7 +66,7 @@ impl Clock {
     /// Creates a clock for tests that gets the time from `read`. If `read` goes backwards, the clock keeps returning
     /// the highest time so far.
     pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
-        Self { state: Some(StdArc::new(State::new(Box::new(read), None))) }
+        Self { state: Some(StdArc::new(State::new(Box::new(move || read().saturating_mul(NS_PER_MS)), None))) }
     }
 
     fn state(&self) -> &State {
@@ -68,24 +77,24 @@ impl Clock {
     #[must_use]
     pub fn now(&self) -> u64 {
         let state = self.state();
-        let at_least = if state.followed_lead_ms().is_some() { 0 } else { self.machine_time() };
-        let passed_ms = state.passed_ms();
-        let offset_ms = at_least.saturating_sub(passed_ms);
-        passed_ms + state.offset_ms.fetch_max(offset_ms, Ordering::Relaxed).max(offset_ms)
+        let at_least = if state.followed_lead_ms().is_some() { 0 } else { (state.machine_ns)() };
+        let passed_ns = state.passed_ns();
+        let offset_ns = at_least.saturating_sub(passed_ns);
+        passed_ns.saturating_add(state.offset_ns.fetch_max(offset_ns, Ordering::Relaxed).max(offset_ns)) / NS_PER_MS
     }
 
     /// Moves the clock forward to `time` if the clock is behind. The members of a replicated store use this method to
     /// follow their leader's clock. Advancing the default clock affects all stores of the process.
     pub fn advance_to(&self, time: u64) {
         let state = self.state();
-        state.offset_ms.fetch_max(time.saturating_sub(state.passed_ms()), Ordering::Relaxed);
+        state.offset_ns.fetch_max(state.offset_for(time), Ordering::Relaxed);
     }
 
     /// The time of the machine's clock, which can jump in both directions.
     #[doc(hidden)]
     #[must_use]
     pub fn machine_time(&self) -> u64 {
-        (self.state().machine_time)()
+        (self.state().machine_ns)() / NS_PER_MS
     }
 
     /// How far this clock is ahead of the machine's clock, in milliseconds. The two differ after the machine's clock
@@ -103,9 +112,9 @@ impl Clock {
     pub fn follow(&self, time: RangeInclusive<u64>, lead_ms: u64) {
         let state = self.state();
         state.followed_lead_ms.store(lead_ms, Ordering::Relaxed);
-        let [earliest, latest] = [time.start(), time.end()].map(|time| time.saturating_sub(state.passed_ms()));
-        state.offset_ms.fetch_min(latest, Ordering::Relaxed);
-        state.offset_ms.fetch_max(earliest, Ordering::Relaxed);
+        let [earliest, latest] = [time.start(), time.end()].map(|time| state.offset_for(*time));
+        state.offset_ns.fetch_min(latest, Ordering::Relaxed);
+        state.offset_ns.fetch_max(earliest, Ordering::Relaxed);
     }
 
     /// Continues from the current time, and moves forward with the machine's clock again.
@@ -115,8 +124,8 @@ impl Clock {
     }
 }
 
-fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 impl std::fmt::Debug for Clock {
@@ -143,5 +152,18 @@ mod tests {
         assert_eq!((clock.now(), clock.lead_ms()), (5_010, 4_010));
         machine.store(6_000, Ordering::SeqCst);
         assert_eq!((clock.now(), clock.lead_ms()), (6_000, 0));
+    }
+
+    #[test]
+    fn the_clock_does_not_run_ahead_of_its_machine() {
+        let clock = Clock { state: Some(StdArc::new(State::system())) };
+        let end = clock.now() + 20;
+        loop {
+            let (now, machine) = (clock.now(), clock.machine_time());
+            assert!(now <= machine, "{now} is after {machine}");
+            if now > end {
+                break;
+            }
+        }
     }
 }
