@@ -11,9 +11,11 @@ nameReference:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/initContainers/env/valueFrom/secretKeyRef/name}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/initContainers/envFrom/secretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/credentialsSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/archive/target/objectStorage/credentialsSecretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/credentialsSecretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/credentialsSecretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/caSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/archive/target/objectStorage/caSecretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/caSecretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/caSecretRef/name}
   - kind: ConfigMap
@@ -27,11 +29,13 @@ nameReference:
     fieldSpecs:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/serviceAccountName}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/serviceAccountName}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/archive/target/objectStorage/serviceAccountName}
       - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/serviceAccountName}
       - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/serviceAccountName}
   - kind: PersistentVolumeClaim
     fieldSpecs:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/persistentVolumeClaim/claimName}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/archive/target/persistentVolumeClaim/claimName}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/volumes/persistentVolumeClaim/claimName}
       - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/persistentVolumeClaim/claimName}
       - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/persistentVolumeClaim/claimName}
