@@ -1,4 +1,5 @@
-# A larger store. docs/production.md explains its size.
+# A store for data that you can't afford to lose. Copy it, and name your bucket, your queues and your cache.
+# docs/production.md has the steps, and the ways back.
 apiVersion: kvs.aryavarth.io/v1alpha1
 kind: KvsStore
 metadata:
@@ -6,27 +7,42 @@ metadata:
   labels:
     app.kubernetes.io/part-of: shop
 spec:
-  engine: kvs
-  engineConfig:
-    compactionThreshold: 64Mi
-    syncPolicy:
-      mode: always
   # The store survives the loss of any one member, and of its node.
   replicas: 3
+  # Every write goes to a bucket outside the cluster, so that you can restore any second.
+  archive:
+    keep: 7d
+    target:
+      objectStorage:
+        bucket: shop-backups
+        # For Amazon S3, set region instead.
+        endpoint: https://s3.example
+        credentialsSecretRef:
+          name: s3-keys
+  # Refuses FLUSHALL, FLUSHDB and clear.
+  allowFlush: false
+  # Applications find the token and their URL in the Secret orders-token.
+  auth:
+    mode: Token
+    generateToken: true
+  # Prometheus gets the depth of these queues.
+  queues: ["queue:default"]
+  # Only these keys are ever evicted. Without maxDataBytes, they would make the volumes grow to growUpTo.
+  cache:
+    prefixes: ["cache:"]
+    maxDataBytes: 2Gi
   storage:
-    # The volume can be expanded later if its StorageClass allows that.
     size: 10Gi
+    # Needs a StorageClass with allowVolumeExpansion.
+    growUpTo: 50Gi
     retentionPolicy:
-      # Deleting the store keeps its data, and a new store of the same name adopts it.
+      # Deleting the store keeps its PVCs. Deleting the namespace does not.
       whenDeleted: Retain
+  engineConfig:
+    compactionThreshold: 64Mi
   resources:
     requests:
       cpu: 500m
       memory: 256Mi
     limits:
       memory: 1Gi
-  service:
-    type: ClusterIP
-  logging:
-    level: info
-    format: json

@@ -1,6 +1,6 @@
 //! Runs the Kubernetes commands from the documents and from the charts' notes. Some tests reach outside their
 //! namespace: they reinstall the operator, create and delete CRDs and a Node, and delete all stores, backups, PVCs and
-//! Secrets in the namespace `default`. They also write and delete key and certificate files in the repository's root.
+//! Secrets in the namespace `default`.
 //!
 //! Invariant: the commands run as the document shows them. Each test names the placeholders and values that it
 //! replaces.
@@ -22,6 +22,7 @@ use crate::group::wait_for_voters;
 use crate::helm::uninstall_operator_and_crds;
 use crate::incidents::{self, store_with_one_key};
 use crate::overrides::foreign_crds;
+use crate::production;
 use crate::s3_server::{KEY_ID, S3Server, SECRET_KEY};
 
 /// Deletes everything that the documents create in their namespaces. Missing objects are not an error.
@@ -29,7 +30,6 @@ const CLEAN_UP: &str = "set +e
     helm uninstall orders --namespace default
     kubectl delete kvsbackupschedules,kvsbackups,kvsstores --all --namespace default
     kubectl delete persistentvolumeclaims,secrets --all --namespace default
-    rm -f ca.key ca.crt tls.key tls.crt
     helm uninstall kvs-operator --namespace kvs-system --wait
     kubectl delete namespace kvs-system
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
@@ -89,9 +89,7 @@ async fn install_and_prepare(namespace: &Namespace) -> TestResult {
     // tests/bin/install runs the commands of docs/install.md.
     let install = "helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace";
     run_all(namespace, &[install.to_owned()]).await?;
-    let count = run_all(namespace, &Page::read("docs/production.md")?.block_commands()).await?;
-    assert!(count >= 15, "docs/production.md has only {count} commands");
-    Ok(())
+    production::follow_the_page(namespace).await
 }
 
 async fn install_charts(namespace: &Namespace) -> TestResult {

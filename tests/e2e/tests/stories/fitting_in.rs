@@ -125,8 +125,9 @@ pub(super) async fn aliases_and_prefixes_name_the_right_objects(namespace: Names
         helm install app parent --namespace {namespace} --set two.enabled=false >/dev/null
         helm upgrade app parent --namespace {namespace} --set two.enabled=true >/dev/null
         kubectl get kvsstores --namespace {namespace} --output name
-        echo '{{namePrefix: blue-, resources: [backup.yaml, production.yaml], components: [kustomize]}}' >kustomization.yaml
-        kubectl kustomize . | grep -A1 -E 'storeRef:|backupRef:|persistentVolumeClaim:' | grep -iE 'name:'"#,
+        echo '{{namePrefix: blue-, resources: [backup.yaml, production.yaml], components: [kustomize],
+          secretGenerator: [{{name: s3-keys, literals: [a=b]}}]}}' >kustomization.yaml
+        kubectl kustomize . | grep -A1 -E 'storeRef:|backupRef:|persistentVolumeClaim:|credentialsSecretRef:' | grep -iE 'name:'"#,
         chart = chart("kvs-store").display(),
         deploy = repository().join("deploy").display(),
         namespace = namespace.name
@@ -134,6 +135,6 @@ pub(super) async fn aliases_and_prefixes_name_the_right_objects(namespace: Names
     let output = namespace.cluster.shell(&script).limit(READY_LIMIT).succeed().await?;
     let lines: Vec<&str> = output.lines().collect();
     assert_eq!(lines[..2], ["kvsstore.kvs.aryavarth.io/app", "kvsstore.kvs.aryavarth.io/app-two"]);
-    assert!(lines.len() >= 7 && lines[2..].iter().all(|line| line.contains(": blue-")), "{output}");
+    assert!(lines.len() >= 8 && lines[2..].iter().all(|line| line.contains(": blue-")), "{output}");
     Ok(())
 }

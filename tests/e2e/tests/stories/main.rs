@@ -44,6 +44,7 @@ mod nodes;
 mod overrides;
 mod permissions;
 mod placement;
+mod production;
 mod repair;
 mod restricted;
 mod retention;
@@ -220,7 +221,9 @@ fn final_tests() -> Vec<Test> {
         Test::new("the_manifests_work_without_helm", retention::manifests_serve_without_helm).long(),
         Test::new("helm_4_upgrades_rolls_back_and_adopts_the_crds", helm::with_helm_4).long(),
         Test::new("an_operator_for_one_namespace_needs_only_its_role", namespaced::serves_with_a_role).long(),
-        Test::new("the_commands_of_the_documents_work_word_for_word", commands::of_documents).long(),
+        Test::new("the_commands_of_the_documents_work_word_for_word", commands::of_documents)
+            .with_limit(2 * PAGE_LIMIT)
+            .long(),
         Test::new("the_commands_of_the_charts_work_word_for_word", commands::of_charts).long(),
         Test::new("helm_3_upgrades_rolls_back_and_adopts_the_crds", helm::with_helm_3).long(),
     ]

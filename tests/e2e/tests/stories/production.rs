@@ -1,0 +1,80 @@
+//! Builds a store only from docs/production.md. That store then meets a flush and the loss of its namespace.
+//!
+//! Invariant: only the bucket, its keys and the manifest outlast the namespace.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::Page;
+use kvs_e2e::runner::TestResult;
+use kvs_e2e::store::Store;
+use kvs_e2e::terminal::Terminal;
+use kvs_e2e::{NotYet, repository, until};
+
+use crate::s3_server::{KEY_ID, S3Server, SECRET_KEY};
+
+/// The time limit of a command. The page waits for up to 300 s.
+const STEP_LIMIT: Duration = Duration::from_secs(320);
+
+/// Runs all commands of the page, with the test's S3 server, and with its namespace in place of `default`.
+pub(super) async fn follow_the_page(namespace: &Namespace) -> TestResult {
+    let server = S3Server::start(namespace, "http").await?;
+    let orders = namespace.store("orders");
+    let terminal = Terminal::open(&orders).await?;
+    let mut page = Page::read("docs/production.md")?
+        .with("=YOUR_KEY_ID", &format!("={KEY_ID}"))
+        .with("=YOUR_KEY", &format!("={SECRET_KEY}"))
+        .with(" default/", &format!(" {}/", namespace.name))
+        .with(".default.svc", &format!(".{}.svc", namespace.name))
+        .with(" charts/", &format!(" {}/charts/", repository().display()))
+        .with("--in-place", "--in-place --yes");
+    let copy = format!("sed 's|https://s3.example|{}|' deploy/examples/production.yaml >orders.yaml", server.endpoint);
+    terminal.run(&copy).await?;
+    run(&terminal, &page.take_section("Create the store")?).await?;
+    orders.set("order/1", "kept").await?;
+
+    flush(&terminal, &orders).await?;
+    run(&terminal, &page.take_section("Undo a mistake")?).await?;
+    assert_eq!(orders.get("order/1").await?, "kept");
+
+    orders.set("order/2", "later").await?;
+    until("the archive has both keys", STEP_LIMIT, async || {
+        let printed = terminal.run("kubectl kvs drill orders --until latest").await?;
+        if printed.contains("has 2 keys") { Ok(()) } else { Err(NotYet(printed)) }
+    })
+    .await?;
+    terminal.run(&format!("kubectl delete namespace {}", namespace.name)).await?;
+    Namespace::create(Rc::clone(&namespace.cluster), namespace.name.clone()).await?;
+    run(&terminal, &page.take_section("Restore a lost namespace")?).await?;
+    assert_eq!([orders.get("order/1").await?, orders.get("order/2").await?], ["kept", "later"]);
+
+    run(&terminal, &page).await
+}
+
+/// Checks that the store refuses a flush. Then makes the second mistake: allows flushes, and sends one.
+async fn flush(terminal: &Terminal, orders: &Store) -> TestResult {
+    let refusal = orders.client(["redis", "FLUSHALL"]).fail().await?.stderr;
+    assert!(refusal.contains("allowFlush"), "{refusal}");
+    assert_eq!(orders.get("order/1").await?, "kept");
+
+    terminal.run(r#"kubectl patch kvsstore orders --type merge --patch '{"spec":{"allowFlush":true}}'"#).await?;
+    for condition in ["Ready", "Archiving"] {
+        // kubectl ignores a condition of an earlier generation.
+        let wait = format!("kubectl wait --for=condition={condition} kvsstore/orders --timeout=300s");
+        terminal.command(&wait).limit(STEP_LIMIT).succeed().await?;
+    }
+    orders.client(["redis", "FLUSHALL"]).succeed().await?;
+    assert_eq!(orders.client(["count"]).succeed().await?.trim(), "0");
+    Ok(())
+}
+
+/// Runs the lines of the `sh` blocks.
+async fn run(terminal: &Terminal, section: &Page) -> TestResult {
+    let lines = section.block_commands();
+    assert!(!lines.is_empty(), "the section has no commands: {section:?}");
+    for line in lines {
+        terminal.command(&line).limit(STEP_LIMIT).succeed().await?;
+    }
+    Ok(())
+}
