@@ -14,9 +14,9 @@ const JOBS: usize = 100;
 const TAKE_DUE: &str = "local job = redis.call('ZRANGE', 'schedule', 0, 0)[1] if job then redis.call('ZREM', 'schedule', job) end return job";
 const MOVE_DUE: &str = "local job = redis.call('ZRANGE', 'retry', 0, 0)[1] redis.call('ZREMRANGEBYRANK', 'retry', 0, 0) return redis.call('RPUSH', 'due', job)";
 
-/// The members and the MiB of each volume: one server, and in the long versions also a group, which needs twice the space.
-fn stores(mebibytes: u64) -> impl Iterator<Item = (usize, u64)> {
-    [(1, mebibytes), (MEMBERS, 2 * mebibytes)].into_iter().take(kvs_testing::sized(1, 2, 2))
+/// The members and the MiB of each volume: one server, and a group, which needs twice the space.
+const fn stores(mebibytes: u64) -> [(usize, u64); 2] {
+    [(1, mebibytes), (MEMBERS, 2 * mebibytes)]
 }
 
 /// Starts a store whose members have volumes of this size.
@@ -126,8 +126,8 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
         assert_eq!(event[2..], [bulk("__keyevent@0__:evicted"), bulk("page:0")]);
         let pushed: Vec<_> = caching.frame().unwrap().items.into_iter().map(Reply::from).collect();
         assert_eq!(pushed, [bulk("invalidate"), Array(vec![bulk("page:0")])]);
-        // The head of a growing collection never gets old.
-        for turn in 0..turns {
+        // The head of a growing collection never gets old. A group takes long to show that.
+        for turn in 0..if count == 1 { turns } else { kvs_testing::sized(0, turns, turns) } {
             assert_eq!(client.ask(&["HSET", "page:all", &turn.to_string(), &page]), Number(1), "{turn}");
         }
         assert!(!text(&client.ask(&["INFO", "stats"])).contains("evicted_keys:0"));
