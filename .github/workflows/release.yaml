@@ -2,6 +2,8 @@
 #
 # The repository's variable REGISTRY (HOST/PATH) names the registry; without it, only the files are published. The
 # secrets REGISTRY_USER and REGISTRY_PASSWORD log in there; without them, the workflow uses its own token.
+#
+# Files and images are attested, which GitHub offers to public repositories and to Enterprise Cloud.
 name: release
 on:
   push:
@@ -48,6 +50,8 @@ jobs:
     permissions:
       contents: write
       packages: write
+      id-token: write
+      attestations: write
     steps:
       - uses: actions/checkout@v6
         with:
@@ -59,6 +63,10 @@ jobs:
           path: artifacts
       # Both architectures have the same charts and manifests.
       - run: mkdir dist && cp --update=none artifacts/*/* dist && scripts/dist index
+      - name: Attest the files
+        uses: actions/attest@v4
+        with:
+          subject-path: dist/*
       - name: Push the images and the charts
         if: env.REGISTRY != ''
         env:
@@ -68,6 +76,12 @@ jobs:
           printenv PASSWORD | buildah login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}"
           printenv PASSWORD | helm registry login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}"
           scripts/publish
+      # GitHub keeps the attestation. Pushing it to the registry would need Docker's login, and not every registry takes it.
+      - name: Attest the images
+        if: env.REGISTRY != ''
+        uses: actions/attest@v4
+        with:
+          subject-checksums: target/published
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -19,6 +19,9 @@ step "images as Docker archives" as_user 'for image in dist/*-image-*.tar; do sk
 
 REGISTRY=$registry nested scripts/dist "$purpose" "$directory/release"
 step "published images and charts" pushes "KVS_TOOLS=$TOOLS REGISTRY=$registry $root/scripts/publish \$PWD/release >&2
+  for image in $registry/aryavarth/kvs-{server,operator}; do
+    echo \"\$(skopeo inspect --raw docker://\$image:$version | sha256sum | cut -c -64)  \$image\"
+  done | diff - $root/target/published >&2
   for chart in kvs-operator kvs-store; do
     helm template --plain-http --kube-version 1.36.0 oci://$registry/aryavarth/charts/\$chart --version $version
   done
