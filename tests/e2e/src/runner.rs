@@ -113,6 +113,16 @@ impl fmt::Display for Summary {
     }
 }
 
+/// Checks the filters against the groups of tests.
+///
+/// # Errors
+/// A filter selects no test.
+pub fn check_filters(groups: &[(Vec<Test>, usize)], filters: &[String]) -> Result<(), Failure> {
+    let selects = |filter: &str| groups.iter().flat_map(|(tests, _)| tests).any(|test| test.name.contains(filter));
+    let unmatched = filters.iter().find(|filter| !selects(filter));
+    unmatched.map_or(Ok(()), |filter| Err(Failure::Setup(format!("no test matches {filter}"))))
+}
+
 /// Selects the tests whose names contain one of the filters. Without filters, a long run selects all tests, and a short
 /// run selects the tests that are not marked `long`.
 pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Vec<Test> {

@@ -108,6 +108,8 @@ fn main() -> ExitCode {
 
 /// Installs the CRDs and roles without an operator, runs the tests, and cleans up.
 async fn run(filters: &[String]) -> Result<Summary, Failure> {
+    let groups = [(parallel_tests(), PARALLELISM), (final_tests(), 1)];
+    runner::check_filters(&groups, filters)?;
     let mut cluster = Cluster::connect(Settings::from_environment()?).await?;
     cluster.prepare().await?;
     let cluster = Rc::new(cluster);
@@ -116,7 +118,7 @@ async fn run(filters: &[String]) -> Result<Summary, Failure> {
     cluster.install_operator_with(Helm::Four, &["--set=replicas=0"]).await?;
     fixture::create_storage_class(&cluster).await?;
     let mut summary = Summary::default();
-    for (tests, parallelism) in [(parallel_tests(), PARALLELISM), (final_tests(), 1)] {
+    for (tests, parallelism) in groups {
         let selected = runner::select(tests, filters, &mut summary).into_iter();
         let selected = selected.map(|test| if is_torture() { test.with_limit(TORTURE_LIMIT) } else { test });
         runner::run(&cluster, selected.collect(), parallelism, &mut summary).await;

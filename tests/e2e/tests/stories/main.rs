@@ -249,6 +249,13 @@ fn main() -> ExitCode {
 
 /// Runs the groups in order and cleans up. If the first group fails, the others are skipped.
 async fn run(filters: &[String]) -> Result<Summary, Failure> {
+    let groups = [
+        (parallel_tests(), PARALLELISM),
+        (more_parallel_tests(), GROUP_PARALLELISM),
+        (node_tests(), 1),
+        (final_tests(), 1),
+    ];
+    runner::check_filters(&groups, filters)?;
     let mut cluster = Cluster::connect(Settings::from_environment()?).await?;
     cluster.prepare().await?;
     let cluster = Rc::new(cluster);
@@ -256,12 +263,7 @@ async fn run(filters: &[String]) -> Result<Summary, Failure> {
     let mut summary = Summary::default();
     runner::run(&cluster, installation(), 1, &mut summary).await;
     if summary.failed.is_empty() {
-        for (tests, parallelism) in [
-            (parallel_tests(), PARALLELISM),
-            (more_parallel_tests(), GROUP_PARALLELISM),
-            (node_tests(), 1),
-            (final_tests(), 1),
-        ] {
+        for (tests, parallelism) in groups {
             runner::run(&cluster, runner::select(tests, filters, &mut summary), parallelism, &mut summary).await;
         }
     }
