@@ -213,6 +213,38 @@ fn doctor_lists_the_cause_and_the_unreadable_parts() {
 }
 
 #[test]
+fn doctor_mentions_a_store_without_backups_and_stays_ok() {
+    let of = |store: &str, works: bool| {
+        let complete = json!({"type": "Complete", "status": if works { "True" } else { "False" }});
+        let spec = json!({"storeRef": {"name": store}, "suspend": !works});
+        json!([{"metadata": {"name": "daily"}, "spec": spec, "status": {"conditions": [complete]}}])
+    };
+    for (schedules, backups, archive, has_hint) in [
+        (of("other", true), of("other", true), Value::Null, true),
+        (of("orders", false), of("orders", false), Value::Null, true),
+        (of("orders", true), json!([]), Value::Null, false),
+        (json!([]), of("orders", true), Value::Null, false),
+        (json!([]), json!([]), json!({"keep": "7d"}), false),
+    ] {
+        let setup = Setup::new();
+        setup.cluster.state().store.as_mut().unwrap()["spec"]["archive"] = archive;
+        setup.cluster.state().objects.extend([
+            ("/kvsbackupschedules", 200, list("KvsBackupScheduleList", &schedules)),
+            ("/kvsbackups", 200, list("KvsBackupList", &backups)),
+        ]);
+        let mentions = |line: &str, text: &str| {
+            let outcome = setup.run(line);
+            assert_eq!(outcome.code, Some(0), "{outcome:?}");
+            outcome.text().contains(text)
+        };
+        assert_eq!(mentions("doctor orders", "\nhint: the store has neither"), has_hint, "{schedules} {backups}");
+        assert_eq!(mentions("doctor orders -o json", "\"hints\":[\"the store has neither"), has_hint);
+        setup.cluster.state().forbidden = Some("/kvsbackups");
+        assert!(!mentions("doctor orders", "hint:"), "backups that can't be listed may exist");
+    }
+}
+
+#[test]
 fn doctor_is_not_ok_if_it_could_not_read_the_pods_or_the_pvcs() {
     for part in ["/pods", "/persistentvolumeclaims"] {
         let setup = Setup::new();

@@ -25,7 +25,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::cluster::{ClusterError, Permission};
-use crate::connection::api_server::{Cluster, STORE, json, member_count, name_of, selector};
+use crate::connection::api_server::{
+    BACKUP, Cluster, Condition, SCHEDULE, STORE, json, member_count, name_of, selector,
+};
 use crate::error::Error;
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
@@ -62,6 +64,8 @@ pub(super) struct Collected {
     pub(super) servers: Vec<Result<Server, String>>,
     /// The name of the members' Secret, if running members use it but it does not exist.
     pub(super) missing_secret: Result<Option<String>, String>,
+    /// Whether the store has neither backups nor an archive; false if that could not be read.
+    pub(super) lacks_backups: bool,
 }
 
 /// The response from a running server's admin port.
@@ -104,7 +108,7 @@ impl Collected {
         let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
         let crds = Api::<CustomResourceDefinition>::all(client());
         let crd = cluster.call(permission, crds.get(CRD_NAME));
-        let ((pods, servers, missing_secret), pvcs, events, classes, crd, operators, leases) = tokio::join!(
+        let ((pods, servers, missing_secret), pvcs, events, classes, crd, operators, leases, lacks_backups) = tokio::join!(
             pods_with_servers,
             part(limit, try_join_all(pvcs).map_ok(|found| found.concat())),
             part(limit, try_join_all(events).map_ok(|found| found.concat())),
@@ -115,9 +119,10 @@ impl Collected {
                 cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))
             ),
             part(limit, cluster.list(Api::<Lease>::all(client()), named(LEASE))),
+            part(limit, lacks_backups(cluster, name, &store)),
         );
-        let now = Timestamp::now();
-        Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret }
+        let (now, lacks_backups) = (Timestamp::now(), lacks_backups == Ok(true));
+        Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret, lacks_backups }
     }
 
     /// Returns `(file name in a report, name in messages, part)` for each `Part`.
@@ -162,6 +167,17 @@ async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<Stri
     let Some(name) = volume.and_then(|volume| volume["secret"]["secretName"].as_str()) else { return Ok(None) };
     let found = cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get_metadata_opt(name)).await?;
     Ok(found.is_none().then(|| name.to_owned()))
+}
+
+/// Whether a store has no archive, no complete backup and no active schedule. A further shard has those of its store.
+async fn lacks_backups(cluster: &Cluster, name: &str, store: &Value) -> Result<bool, ClusterError> {
+    if store["spec"]["archive"].is_object() || store["spec"]["shardOf"].is_object() {
+        return Ok(false);
+    }
+    let (schedules, backups) = tokio::try_join!(cluster.all(SCHEDULE), cluster.all(BACKUP))?;
+    let active = schedules.iter().filter(|schedule| schedule["spec"]["suspend"] != true);
+    let complete = backups.iter().filter(|backup| Condition::find(backup, "Complete").is_some_and(|it| it.holds));
+    Ok(!active.chain(complete).any(|object| object["spec"]["storeRef"]["name"] == name))
 }
 
 /// The `/status` of the server of a pod, or the reason why it could not be read.

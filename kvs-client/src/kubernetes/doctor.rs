@@ -317,10 +317,23 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
     if let Some(counts) = shards::cross_slot_requests(&collected) {
         object["crossSlotRequests"] = json!(counts);
     }
+    if let Some(hint) = hint(&collected) {
+        object["hints"] = json!([hint]);
+    }
     output.report(&text, &object)?;
     // For a hibernated or paused store, `doctor` also exits with `FOUND`, because scripts use the exit code to check
     // whether the store serves requests.
     if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
+}
+
+/// Advice that is not a finding, and so changes neither the verdict nor the exit code.
+fn hint(collected: &Collected) -> Option<String> {
+    let advice = match collected.store["spec"]["engine"] == "sled" {
+        true => "the engine sled supports neither, so run kvs-client export regularly",
+        false => "set spec.archive, or create a KvsBackupSchedule",
+    };
+    (collected.lacks_backups && standby::name(&collected.store).is_none())
+        .then(|| format!("the store has neither backups nor an archive, so deleted data can't be restored; {advice}"))
 }
 
 /// The findings as text.
@@ -338,6 +351,7 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
     }
     let archiving = Condition::find(&collected.store, "Archiving").filter(|archiving| archiving.holds);
     lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));
+    lines.extend(hint(collected).map(|hint| format!("hint: {hint}")));
     lines.extend(standby::line(&collected.store));
     lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));
     lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));

@@ -31,6 +31,7 @@ fn healthy() -> Collected {
         leases: Ok(vec![lease("2026-03-01T11:59:57Z", "kvs-operator-1")]),
         servers: vec![Ok(Server { pod: "orders-0".into(), ..Server::default() })],
         missing_secret: Ok(None),
+        lacks_backups: false,
     }
 }
 
