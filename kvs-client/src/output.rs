@@ -18,6 +18,7 @@
 //! Output to a terminal contains no control sequences, except in the raw format.
 
 use std::io::{self, IsTerminal, Write as _};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
@@ -51,6 +52,7 @@ impl Output {
             }
             (Self::Raw, value) => write(&[value.unwrap_or_default()]),
             (Self::Text, None) => write(&[b"Key not found\n"]),
+            (Self::Text, Some(value)) if needs_quotes(value) => write(&[shown(value).as_bytes(), b"\n"]),
             (Self::Text, Some(value)) if io::stdout().is_terminal() && !escape::is_harmless(value) => {
                 write(&[escape::bytes(value).as_bytes(), b"\n"])?;
                 print_info(
@@ -89,10 +91,10 @@ impl Output {
     pub(crate) fn entry(self, written: &mut Vec<u8>, entry @ Entry { key, value, .. }: &Entry) {
         match self {
             Self::Text => {
-                written.extend_from_slice(escape::bytes(key).as_bytes());
+                written.extend_from_slice(shown(key).as_bytes());
                 if let Some(value) = value {
                     written.push(b'\t');
-                    written.extend_from_slice(escape::bytes(value).as_bytes());
+                    written.extend_from_slice(shown(value).as_bytes());
                 }
                 written.push(b'\n');
             }
@@ -110,6 +112,21 @@ impl Output {
             }
         }
     }
+}
+
+/// Whether the output is a terminal, on which this value would be invisible in part, or would look like another result.
+pub(crate) fn needs_quotes(value: &[u8]) -> bool {
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+    *IS_TERMINAL
+        && (matches!(value, [] | [b' ' | b'\t', ..] | [.., b' ' | b'\t'] | [b'"', .., b'"'])
+            || matches!(value, b"(nil)" | b"(empty array)" | b"Key not found")
+            || value.starts_with(b"(error) "))
+}
+
+/// A key or a value as one escaped line, in double quotes if it [needs them](needs_quotes).
+pub(crate) fn shown(value: &[u8]) -> String {
+    let text = escape::bytes(value);
+    if needs_quotes(value) { format!("\"{}\"", text.replace('"', "\\\"")) } else { text }
 }
 
 /// A JSON object with a key and one more field, such as `{"exists":true,"key":"k"}`.

@@ -89,6 +89,26 @@ fn commands_of_redis_are_completed_and_hinted_and_no_token_is_saved() {
 }
 
 #[test]
+fn the_prompt_shows_an_open_transaction_and_quotes_ambiguous_values() {
+    let (server, _data_dir) = server();
+    server.run(["redis", "MSET", "empty", "", "space", "a ", "nil", "(nil)", "plain", "a b"]).assert_prints("OK\n");
+    let mut terminal = Terminal::start(&mut server.client(["repl", "--history", ""]));
+    for (number, (line, shown)) in (1..).zip([
+        ("get empty\r", "\"\"\r\n"),
+        ("GET space\r", "\"a \"\r\n"),
+        ("MGET nil nobody plain\r", "1) \"(nil)\"\r\n2) (nil)\r\n3) a b\r\n"),
+        ("multi\r", "(TX)> "),
+        ("discard\r", "OK\r\n"),
+        ("select 1\r", "[1]> "),
+    ]) {
+        terminal.wait_for(BEGIN_EDITING, number);
+        terminal.press(line);
+        terminal.wait_for(shown, 1);
+    }
+    server.run(["redis", "MGET", "empty", "space"]).assert_prints("1) \n2) a \n");
+}
+
+#[test]
 fn pasted_lines_run_one_by_one() {
     let (server, directory) = server();
     let history = directory.path().join("history");

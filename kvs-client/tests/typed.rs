@@ -33,8 +33,32 @@ fn the_prompt_keeps_its_own_commands_in_lower_case() {
     run("scan 0").assert_notes("0k\n", "type SCAN");
     run("rm 0k").assert_prints("");
     server.run(["SCAN", "0"]).assert_notes("", "redis SCAN 0");
-    let refused = run("set k v ex 60");
-    assert!(refused.code == Some(2) && refused.errors.contains("type SET"), "{refused:?}");
+    for mixed in ["set k two words", "set k v nx --ttl 5s", "set k @file ex 60", "expire k soon"] {
+        let refused = run(mixed);
+        assert!(refused.code == Some(2) && refused.errors.contains("for that of Redis, type"), "{refused:?}");
+    }
+    run("count").assert_prints("0\n");
+}
+
+#[test]
+fn the_prompt_runs_lower_case_lines_that_only_redis_accepts() {
+    let (server, _data_dir) = server();
+    let prints = |lines: &str, output: &str| with_input(&server, &["repl"], lines.as_bytes()).assert_prints(output);
+    prints("set a1 v ex 600\nset a1 w nx\nexpire a1 900\nexists a1 b", "OK\n(nil)\n1\n1\n");
+    prints("scan 0 match a* count 100000\nkeys *1\nkeys a*", "1) 0\n2) 1) a1\n1) a1\na1\n");
+    prints("exists a1 b -o json\nexists a1 -o raw\nexpire a1 15m\nset ex nx\nget ex", "{\"reply\":1}\ntrue\nnx\n");
+}
+
+#[test]
+fn the_prompt_reports_a_partial_removal_and_suggests_the_closest_command() {
+    let (server, _data_dir) = server();
+    let run = |lines: &str| with_input(&server, &["repl"], lines.as_bytes());
+    let removal = run("set a 1\ndel a missing");
+    let errors = "kvs-client: removed 1 of 2 keys\nkvs-client: Key not found: missing\n";
+    assert_eq!((removal.code, removal.text(), &removal.errors[..]), (Some(1), "", errors));
+    for (line, advice) in [("hgetal h", "mean HGETALL?"), ("cuont", "mean count?"), ("nonsense", "`help`")] {
+        run(line).assert_fails_naming(2, &[advice]);
+    }
 }
 
 #[test]

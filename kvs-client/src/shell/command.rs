@@ -38,7 +38,7 @@ pub(crate) async fn run(
             change::set(session, key.into_vec(), value, &options, output).await
         }
         DataCommand::Get { key } => output.value(key.as_bytes(), get(session, key.as_bytes()).await?.as_deref()),
-        DataCommand::Rm { keys, if_value } => change::remove_all(session, keys, if_value, output).await,
+        DataCommand::Rm { keys, if_value } => change::remove_all(session, keys, if_value, &input, output).await,
         DataCommand::Expire { key, expiry } => change::expire(session, key.into_vec(), expiry, output).await,
         DataCommand::Ttl { key } => change::ttl(session, key.into_vec(), output).await,
         DataCommand::Add { key, by } => change::add(session, key.into_vec(), by, output).await,

@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::CommandFactory as _;
 use kvs_protocol::Verb;
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -49,7 +50,8 @@ const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 const CHANGES: [&str; 8] = ["set", "rm", "del", "expire", "add", "clear", "batch", "redis"];
 /// The end of the general help.
 const REDIS_HELP: &str = "
-Commands of Redis work too, such as SET k v EX 60. A name above is Redis' command if you type it in upper case.
+Commands of Redis work too, such as SET k v EX 60.
+A name above is Redis' command in upper case, or with arguments that only Redis takes.
 `help HSET` describes one command, and `help @hash` a group: @string, @list, @set, @sorted-set, @stream, @generic and more.
 ";
 /// How long the start of the prompt waits for the commands of Redis.
@@ -97,10 +99,7 @@ impl Prompt {
         let search = move |prefix| runtime.block_on(async { find_keys(&mut *shared.lock().await, prefix).await });
         let mut editor = Editor::new(Suggester::new(search, redis.unwrap_or_default()), history)?;
         loop {
-            let prompt = match session.lock().await.database {
-                0 => format!("{name}> "),
-                database => format!("{name}[{database}]> "),
-            };
+            let prompt = prompt_text(&name, &*session.lock().await);
             let reading = spawn_blocking(move || (editor.read(&prompt), editor));
             let (read, returned) = reading.await.map_err(|error| Error::Runtime(error.into()))?;
             editor = returned;
@@ -163,18 +162,15 @@ impl Prompt {
         let typed = words.as_deref().ok().and_then(line::command).map(|(position, name)| (position, name.to_owned()));
         let (position, typed) = typed.unwrap_or_else(|| (0, line.split_whitespace().next().unwrap_or_default().into()));
         let (name, is_in_transaction) = (typed.to_ascii_lowercase(), session.is_in_transaction());
-        // The error to print if Redis has no such command either.
-        let mut unknown = None;
         let parsed = match words {
             Ok(words) if words.is_empty() => Ok(None),
             Ok(words) if is_quit(&words) => return Ok(Break(())),
             Ok(words) if name == "help" => help(words, position, session).await.map(|()| None),
             Ok(words) => {
                 words::notice(&words).inspect(|notice| print_info(notice));
-                if line::command(&words).is_some() && line::is_of_redis(&typed, is_in_transaction) {
-                    if !is_in_transaction && !line::is_shared(&name) {
-                        unknown = PromptLine::parse(vec![words[position].clone()]).err();
-                    }
+                let is_of_redis = line::is_of_redis(&typed, is_in_transaction)
+                    || line::has_form_of_redis(&name, &words[position + 1..]);
+                if line::command(&words).is_some() && is_of_redis {
                     PromptLine::parse(line::for_redis(words, position))
                 } else {
                     let is_cursor = typed == "scan" && words.get(position + 1).is_some_and(|(word, _)| word == "0");
@@ -219,8 +215,9 @@ impl Prompt {
             Err(error @ Error::Output(_)) => return Err(error),
             // After a semicolon, the server names the alternative to a command that it lacks.
             Err(Error::Data(text)) if text.contains("ERR unknown command") && !text.contains("; ") => {
-                let unknown = unknown.map(|error| Error::Usage(format!("{error}; Redis has no such command either")));
-                self.fail(&unknown.unwrap_or(Error::Data(text)), output);
+                let is_for_server = is_in_transaction || PromptLine::has_command(&name);
+                let error = if is_for_server { Error::Data(text) } else { unknown_command(&typed, session).await };
+                self.fail(&error, output);
             }
             Err(error) => self.fail(&error, output),
         }
@@ -231,6 +228,24 @@ impl Prompt {
         print_error(error, output);
         self.exit.get_or_insert(error.exit_code());
     }
+}
+
+/// The text before the cursor, which shows the database and an open transaction.
+fn prompt_text(name: &str, session: &Router) -> String {
+    let database = if session.database == 0 { String::new() } else { format!("[{}]", session.database) };
+    format!("{name}{database}{}> ", if session.is_in_transaction() { "(TX)" } else { "" })
+}
+
+/// The error for a name that neither the prompt nor the server has. It suggests the closest name of both.
+async fn unknown_command(typed: &str, session: &mut Router) -> Error {
+    let (own, redis) = (PromptLine::command(), RedisHelp::fetch(session).await.unwrap_or_default());
+    let names = own.get_subcommands().map(clap::Command::get_name).chain(redis.names().map(String::as_str));
+    let distances = names.map(|name| (strsim::osa_distance(&name.to_lowercase(), &typed.to_lowercase()), name));
+    let advice = match distances.min_by_key(|(distance, _)| *distance) {
+        Some((distance, name)) if distance <= (typed.len() / 3).min(2) => format!("did you mean {name}?"),
+        _ => "`help` lists the commands".to_owned(),
+    };
+    Error::Usage(format!("unknown command '{typed}'; {advice}"))
 }
 
 /// Prints the help that `words` ask for. `position` is that of the word `help`.

@@ -11,7 +11,8 @@ use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
-use crate::output::{Output, about};
+use crate::input::Input;
+use crate::output::{Output, about, print_info};
 
 /// Runs `set`. With a flag such as `--if-missing`, stores the value only if that condition holds.
 pub(super) async fn set(
@@ -50,10 +51,11 @@ pub(super) async fn remove_all(
     session: &mut Router,
     keys: Vec<OsString>,
     value: Option<OsString>,
+    input: &Input,
     output: Output,
 ) -> Result<(), Error> {
     let condition = value.map(|value| Expected::Value(value.into_vec()));
-    let is_single = keys.len() == 1;
+    let count = keys.len();
     let mut left = Vec::new();
     for key in keys.into_iter().map(OsString::into_vec) {
         let removed = match condition.clone() {
@@ -64,9 +66,12 @@ pub(super) async fn remove_all(
         };
         match removed {
             Ok(()) => output.done(&about(&key, "removed", true))?,
-            Err(Error::KeyNotFound | Error::Condition(_)) if !is_single => left.push(escape::bytes(&key)),
+            Err(Error::KeyNotFound | Error::Condition(_)) if count > 1 => left.push(escape::bytes(&key)),
             Err(error) => return Err(error),
         }
+    }
+    if matches!(input, Input::Prompt) && output == Output::Text && (1..count).contains(&left.len()) {
+        print_info(&format!("removed {} of {count} keys", count - left.len()));
     }
     let keys = left.join(", ");
     match condition {

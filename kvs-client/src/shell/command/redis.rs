@@ -106,6 +106,9 @@ fn print(reply: &Reply, output: Output) -> Result<(), Error> {
         (Output::Json, _) => output.done(&json!({"reply": to_json(reply)})),
         (Output::Raw, Reply::Bytes(bytes)) => output::write(&[bytes]),
         (Output::Raw, _) => output::write(&[&raw(reply)]),
+        (Output::Text, Reply::Bytes(bytes)) if output::needs_quotes(bytes) => {
+            output::write(&[output::shown(bytes).as_bytes(), b"\n"])
+        }
         (Output::Text, Reply::Bytes(bytes)) if std::io::stdout().is_terminal() => {
             // INFO ends its lines with CR LF.
             let text = str::from_utf8(bytes)
@@ -122,7 +125,7 @@ fn lines(reply: &Reply) -> Vec<String> {
     let elements = match reply {
         Reply::Array(elements) if !elements.is_empty() => elements,
         Reply::Array(_) => return vec!["(empty array)".into()],
-        Reply::Bytes(bytes) => return vec![escape::bytes(bytes)],
+        Reply::Bytes(bytes) => return vec![output::shown(bytes)],
         Reply::Number(number) => return vec![number.to_string()],
         Reply::Nothing => return vec!["(nil)".into()],
         Reply::Error(text) => return vec![format!("(error) {}", escape::line(text))],

@@ -1,6 +1,7 @@
 //! Decides whether a line has a command of the prompt or a command of Redis, and whether it may be saved.
 //!
 //! Invariant: a name that both have is the prompt's own command in lower case, and Redis' command in any other case.
+//! In lower case, it is Redis' command only with arguments that the prompt's own command refuses.
 
 use std::ffi::OsString;
 
@@ -11,6 +12,8 @@ use crate::output::Output;
 
 /// The prompt's commands that Redis has too, with other arguments or replies. `select` means the same in both.
 const SHARED: [&str; 9] = ["set", "get", "del", "expire", "ttl", "exists", "scan", "keys", "watch"];
+/// The options of Redis' `SET`.
+const SET_OPTIONS: [&str; 8] = ["nx", "xx", "get", "ex", "px", "exat", "pxat", "keepttl"];
 /// The words after which a line of Redis has a token or a password.
 const BEFORE_SECRETS: [&str; 5] = ["auth", "auth2", "requirepass", "masterauth", "setuser"];
 
@@ -35,6 +38,26 @@ pub(super) fn is_of_redis(typed: &str, is_in_transaction: bool) -> bool {
         return !matches!(&name[..], "redis" | "help");
     }
     if is_shared(&name) { typed != name } else { !PromptLine::has_command(&name) }
+}
+
+/// Whether only Redis' command of this name takes such arguments, as in `set k v ex 60`.
+pub(super) fn has_form_of_redis(name: &str, arguments: &[Word]) -> bool {
+    let is_number = |text: &str| text.parse::<i128>().is_ok();
+    let texts = Vec::from_iter(arguments.iter().map(|(word, _)| word.to_string_lossy().to_ascii_lowercase()));
+    let is_flag = |(text, (_, is_quoted)): (&String, &Word)| !is_quoted && text.starts_with('-') && !is_number(text);
+    let (values, flags) = texts.split_at(texts.iter().zip(arguments).position(is_flag).unwrap_or(texts.len()));
+    if flags.iter().any(|flag| flag.starts_with('-') && !flag.starts_with("-o") && !flag.starts_with("--output")) {
+        return false;
+    }
+    match (name, values) {
+        // Redis would store the name of a file instead of its content.
+        ("set", [_, value, option, ..]) => !value.starts_with('@') && SET_OPTIONS.contains(&&option[..]),
+        ("expire", [_, seconds, ..]) => is_number(seconds),
+        ("exists" | "watch", [_, _, ..]) => true,
+        ("scan", [cursor, _, ..]) => is_number(cursor),
+        ("keys", [pattern]) => pattern.strip_suffix('*').unwrap_or(pattern).contains(['*', '?', '[']),
+        _ => false,
+    }
 }
 
 /// Inserts the word `redis` at `position`. As in redis-cli, a later word may begin with a hyphen; only the flag for the
