@@ -39,6 +39,7 @@ mod memory;
 mod metrics;
 mod opening;
 pub mod pool;
+mod process_memory;
 mod protocol;
 mod responses;
 mod server;

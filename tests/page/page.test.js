@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
+const { setTimeout } = require("node:timers/promises");
 const { PATIENCE_MS, Servers, launchBrowser } = require("./servers.js");
 
 const SCREENSHOTS = path.join(__dirname, "../../.cluster/screenshots");
@@ -21,6 +22,12 @@ function serversOf(context) {
   return servers;
 }
 
+/** Repeats an action until an event has happened. */
+async function repeat(action, event) {
+  do action();
+  while (await Promise.race([event.then(() => false), setTimeout(300, true)]));
+}
+
 /** Opens a page. `shows` waits for a text in a card, and `check` fails if the page has misbehaved. */
 async function open(context, url) {
   const page = await browser.newPage({ viewport: { width: 1200, height: 800 } });
@@ -30,6 +37,15 @@ async function open(context, url) {
   page.on("pageerror", (error) => faults.push(error.message));
   page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && faults.push(message.text()));
   page.on("request", (request) => request.url().startsWith(url) || faults.push(`a request to ${request.url()}`));
+  // The servers report the disk of this machine, which may be nearly full. So the test chooses the figures.
+  await page.addInitScript(() => {
+    globalThis.volume = { capacityBytes: 1e9, availableBytes: 6e8 };
+    Response.prototype.json = async function () {
+      const status = JSON.parse(await this.text());
+      for (const field of Object.keys(status.volume ?? {})) status.volume[field] = globalThis.volume[field];
+      return status;
+    };
+  });
   await page.goto(url);
   const card = (name) => page.getByRole("region", { name, exact: true });
   return {
@@ -64,36 +80,59 @@ test("one server shows its figures, and none while it does not answer", async (c
   await says("Ready");
   await shows("Keys", /2 in all databases.*hash1/);
   await shows("Connect", `redis://${servers.addr(0)}`);
-  await shows("Volume", /\d % of/);
+  assert.equal(await page.getByRole("region").first().getAttribute("aria-label"), "Connect");
+  await shows("Before production", /no archive.*backups.*no authentication/);
+  await shows("Memory", /\d MB of [\d.]+ [MGT]B.*index of the keys\d/);
+  await shows("Volume", "40 % of 1 GB");
+  await shows("Errors/s", "failed 0");
+  assert.equal(await card("Errors/s").locator("path.bad").getAttribute("d"), "", "no line without an error");
+  servers.client(0, "redis", "BLPOP", "secret-jobs", "0");
+  await shows("Connections", "blocked 1");
   await shows("Compaction", "idle");
-  servers.load(0, "--rate", "100", "--keys", "100");
+  servers.load(0, "--rate", "100", "--keys", "1000");
+  await shows("Keys", /stringabout \d/);
+  assert.doesNotMatch(await card("Keys").textContent(), /list/);
   await shows("Requests/s", /^Requests\/s\d\d/);
   for (const name of ["Latency", "Fsync time"]) await shows(name, /p99 [\d.]+ [µm]?s/);
   await shows("Pool load", /busy [\d.]+ %/);
-  assert.throws(() => servers.run(0, "HGET secret-key a\n".repeat(20)));
-  await shows("Errors/s", /refused [1-9]/);
+  // The page shows a rate for only one second.
+  const refuse = () => assert.throws(() => servers.run(0, "HGET secret-key a\n".repeat(20)));
+  await repeat(refuse, shows("Errors/s", /refused [1-9]/));
   assert.doesNotMatch(await page.content(), /secret/);
   await check("one-server");
 
   for (const signal of ["SIGSTOP", "SIGKILL"]) {
-    servers.signal(0, signal);
-    await says("The server does not answer");
-    assert.doesNotMatch(await page.locator("body").innerText(), /version|Requests|Keys/);
+    // Job control can continue all processes of the test, and with them a stopped server.
+    await repeat(() => servers.signal(0, signal), says("The server does not answer"));
+    const text = await page.locator("body").innerText();
+    assert.ok(text.includes(servers.addr(0)) && !/version|Requests|Keys/.test(text), text);
     if (signal === "SIGSTOP") servers.signal(0, "SIGCONT");
-    else servers.start(0);
+    else {
+      await servers.kill(0);
+      await check("no-answer");
+      servers.start(0);
+    }
     await says("Ready");
   }
   await shows("Requests/s", /^Requests\/s\d/);
   const line = await card("Requests/s").locator("path").last().getAttribute("d");
   assert.ok(line.split("M").length > 2 && !/NaN|-/.test(line), `the line ends at an outage: ${line}`);
+
+  await page.evaluate(() => Object.assign(globalThis.volume, { availableBytes: 2e8 }));
+  await says("Ready, but space is low");
 });
 
 test("three members show a failover, and then the loss of their majority", async (context) => {
   const servers = serversOf(context);
   const leader = await servers.startGroup();
   const [watched, other] = [1, 2].map((step) => (leader + step) % 3);
-  const { says, shows, check } = await open(context, servers.url(watched));
+  const { page, says, shows, check } = await open(context, servers.url(watched));
   await says("Ready");
+  assert.ok((await page.title()).startsWith(servers.peer(watched)));
+  await shows("Before production", "no archive");
+  servers.client(watched, "archive", "archive");
+  await shows("Archive", "current");
+  await shows("Before production", /^Before productionno authentication/);
   await shows("Members", "1 member may fail");
   await shows("Members", new RegExp(`${servers.peer(watched)} \\(this one\\)\\w+\\d+ entr`));
   await servers.kill(leader);
@@ -103,7 +142,7 @@ test("three members show a failover, and then the loss of their majority", async
   await check("member-killed");
   await servers.kill(other);
   await says("Not ready: no leader");
-  await shows("Members", "no majority");
+  await shows("Members", /no majority.*\(this one\)without a leader/);
   await check("no-majority");
 });
 
@@ -142,7 +181,7 @@ test("a text of the server stays text, and sled shows no count of keys", async (
   await shows("Keys", "sled reports no number");
   const markup = "<img src=x onerror=alert(1)>";
   const member = { address: markup, votes: true, missingEntries: 0, message: markup };
-  const replication = { notReady: markup, problem: markup, members: [member], unreachable: [member] };
+  const replication = { address: markup, notReady: markup, problem: markup, members: [member], unreachable: [member] };
   await page.route("**/status", (route) => route.fulfill({ json: { ...status, store: markup, replication } }));
   await shows("Members", markup);
   assert.equal(await page.locator("img").count(), 1, "only the icon");

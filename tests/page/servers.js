@@ -57,9 +57,14 @@ class Servers {
     );
   }
 
+  /** Runs a command of the client until the end. */
+  client(number, ...words) {
+    this.#spawn(`client ${words}`, "kvs-client", ["--addr", this.addr(number), ...words]);
+  }
+
   /** Sends requests to a server until the end. */
   load(number, ...flags) {
-    this.#spawn(`load ${flags}`, "kvs-client", ["--addr", this.addr(number), "bench", "--duration", "300", ...flags]);
+    this.client(number, "bench", "--duration", "300", ...flags);
   }
 
   /** Runs lines at the prompt, and returns the output. */

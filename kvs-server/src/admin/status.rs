@@ -15,6 +15,7 @@ use crate::data_dir::volume::{MISSING, Volume, VolumeState};
 use crate::health::{Health, State};
 use crate::metrics::{Figures, Metrics};
 use crate::opening::Opened;
+use crate::process_memory;
 use crate::shared::Shared;
 
 /// The data that the admin port serves.
@@ -82,6 +83,10 @@ impl AdminState {
         engine.is_partial |= self.open.get().is_none();
         let mut statistics = engine.figures();
         statistics.remove("readOnly");
+        let [used, ..] = process_memory::used_bytes();
+        for (name, bytes) in [("memoryBytes", used), ("memoryLimitBytes", process_memory::limit_bytes())] {
+            statistics.extend(bytes.map(|bytes| (name.to_owned(), bytes.into())));
+        }
         let identity = self.open.get().and_then(|open| open.opened.identity.as_ref());
         let VolumeState { capacity_bytes, available_bytes, .. } = volume;
         let state = if self.missing_file().is_none() { self.health.state().into_str() } else { "missing_files" };

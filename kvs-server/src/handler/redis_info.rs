@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 
 use super::server_info::ServerInfo;
 use crate::metrics::redis_stats;
+use crate::process_memory;
 use crate::waiting::WaitingFigures;
 
 type Fields = Vec<(String, String)>;
@@ -78,20 +79,17 @@ fn server(info: &ServerInfo, port: Option<u16>) -> Fields {
     fields
 }
 
-/// `used_memory` is the memory of the process without its mapped files, which the kernel can drop at any time.
 fn memory(scripts: &Scripts) -> Fields {
-    let status = read_to_string("/proc/self/status").unwrap_or_default();
     let mut fields = Vec::new();
-    for (name, line) in [("used_memory", "RssAnon:"), ("used_memory_rss", "VmRSS:"), ("used_memory_peak", "VmHWM:")] {
-        let text = status.lines().find_map(|found| found.strip_prefix(line)?.trim().strip_suffix(" kB"));
-        if let Some(kib) = text.and_then(|text| text.parse::<u64>().ok()) {
-            fields.push((name.to_owned(), (kib * 1024).to_string()));
-            fields.push((format!("{name}_human"), format!("{:.2}M", kib as f64 / 1024.0)));
+    for (name, bytes) in
+        ["used_memory", "used_memory_rss", "used_memory_peak"].into_iter().zip(process_memory::used_bytes())
+    {
+        if let Some(bytes) = bytes {
+            fields.push((name.to_owned(), bytes.to_string()));
+            fields.push((format!("{name}_human"), format!("{:.2}M", bytes as f64 / f64::from(1 << 20))));
         }
     }
-    let machine = read_to_string("/proc/meminfo").unwrap_or_default();
-    let total_kib = machine.split_whitespace().nth(1).and_then(|text| text.parse::<usize>().ok());
-    if let Some(bytes) = total_kib.map(|kib| crate::settings::programs::memory_limit().min(kib * 1024)) {
+    if let Some(bytes) = process_memory::limit_bytes() {
         let text = format!("{:.2}G", bytes as f64 / f64::from(1 << 30));
         fields.extend(fields!["total_system_memory": bytes, "total_system_memory_human": text]);
     }

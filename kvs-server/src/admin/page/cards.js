@@ -1,13 +1,17 @@
-// Builds the cards that show the present state: members, shards, keys, volume, compaction, archive, and how to connect.
+// Builds the cards that show the present state: how to connect, hints, the group, and the data of this server.
 
 import { bar, card, dot, element, facts, table } from "./elements.js";
-import { age, bytes, count, counted, percent } from "./format.js";
+import { age, bytes, count, counted, memberName, percent } from "./format.js";
 import { isLate, volumeWarning } from "./verdict.js";
 
 /** @typedef {import("./status").Status} Status */
 /** @typedef {import("./metrics.js").Metrics} Metrics */
 
 const SLOTS = 16384;
+/** With more keys, the server estimates their types. */
+const SAMPLED_KEYS = 256;
+/** From this used share of the memory on, little is left for the page cache. */
+const MEMORY_WARNING = 0.85;
 
 /** @param {string} text */
 const muted = (text) => element("span", "muted", text);
@@ -17,18 +21,21 @@ export function members({ replication: group }) {
   if (!group) return undefined;
   /** @param {string} address */
   const responds = (address) => group.unreachable.every((member) => member.address !== address);
+  const hasLeader = group.leader && responds(group.leader) && group.notReady !== "no leader";
+  /** @param {boolean} votes @param {boolean} leads */
+  const role = (votes, leads) => {
+    if (!votes) return dot("warn", "learner");
+    return hasLeader ? dot("good", leads ? "leader" : "follower") : dot("warn", "without a leader");
+  };
   const sorted = [...group.members].sort((one, other) => one.address.localeCompare(other.address));
   const rows = sorted.map(({ address, votes, missingEntries }) => {
     const [isOwn, leads] = [address === group.address, address === group.leader];
     const lag = missingEntries ?? (leads ? 0 : isOwn ? group.lag : undefined);
     return [
-      // The first part of a pod's address is its name.
-      element("span", "address", address.replace(/^([a-z][^.]*)\..*\.svc\b.*/, "$1"), isOwn && muted(" (this one)")),
-      responds(address)
-        ? dot(votes ? "good" : "warn", leads ? "leader" : votes ? "follower" : "learner")
-        : dot("bad", "unreachable"),
+      element("span", "address", memberName(address), isOwn && muted(" (this one)")),
+      responds(address) ? role(votes, leads) : dot("bad", "unreachable"),
       // A new leader has no measure of a member that it has never reached.
-      !responds(address)
+      !responds(address) || !hasLeader
         ? muted("unknown")
         : lag === undefined
           ? muted("see the leader")
@@ -86,13 +93,33 @@ export function shards({ shards: own, addr }) {
 export function keys(status, metrics) {
   if (status.keys === undefined)
     return card("Keys", [], muted(`The engine ${status.engine} reports no number of keys.`));
-  const types = [...metrics.by("kvs_engine_keys_by_type", "type")].sort((one, other) => other[1] - one[1]);
+  // A type that the sample lacks may still exist, so no type is shown with 0.
+  const types = [...metrics.by("kvs_engine_keys_by_type", "type")].filter(([, number]) => number > 0);
+  types.sort((one, other) => other[1] - one[1]);
+  const isEstimate = status.keys > SAMPLED_KEYS;
   const scope = status.shards?.map ? "in this shard" : "in all databases";
   return card(
     "Keys",
     [element("span", "", `${count(status.keys)} ${scope}`)],
-    facts(types.map(([type, number]) => [type, count(number)])),
-    status.keys > 256 && element("p", "muted", "The types are estimated from a sample."),
+    facts(types.map(([type, number]) => [type, `${isEstimate ? "about " : ""}${count(number)}`])),
+    isEstimate && element("p", "muted", "From a sample, which can miss a rare type, such as a few queues."),
+  );
+}
+
+/** @param {Status} status @param {Metrics} metrics */
+export function memory({ memoryBytes, memoryLimitBytes, indexBytes }, metrics) {
+  if (!memoryBytes || !memoryLimitBytes) return undefined;
+  const used = memoryBytes / memoryLimitBytes;
+  return card(
+    "Memory",
+    [element("span", "", `${bytes(memoryBytes)} of ${bytes(memoryLimitBytes)}`)],
+    bar([[used >= MEMORY_WARNING ? "warn" : "first", used]]),
+    facts([
+      ["index of the keys", bytes(indexBytes)],
+      ["large collections", bytes(metrics.sum("kvs_engine_collection_memory_bytes"))],
+      ["large requests", bytes(metrics.sum("kvs_in_flight_bytes"))],
+    ]),
+    indexBytes !== undefined && element("p", "muted", "The index must fit into memory."),
   );
 }
 
@@ -170,4 +197,15 @@ export function connect({ addr, tls, authentication, store, shards }) {
     ["prompt", code(name ? `kvs-client --store ${store}` : `kvs-client --addr ${host}:${port}${flags}`)],
   ];
   return card("Connect", [], facts(ways, "commands"));
+}
+
+/** The protections that this store lacks. They don't change the verdict. @param {Status} status */
+export function hints({ replication, authentication, engine }) {
+  /** @type {[string, string][]} */
+  const lacks = [];
+  // A server has no record of backups: another member may have served them.
+  const copies = engine === "sled" ? "exports" : "backups";
+  if (!replication?.archive) lacks.push(["no archive", `Unless you make ${copies}, deleted data can't be restored.`]);
+  if (!authentication) lacks.push(["no authentication", "Every client can read and delete all keys."]);
+  return lacks.length ? card("Before production", [], facts(lacks, "commands")) : undefined;
 }

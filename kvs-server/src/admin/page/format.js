@@ -40,3 +40,6 @@ export function age(total) {
 
 /** @param {number} time in milliseconds since 1970 */
 export const clock = (time) => new Date(time).toLocaleTimeString();
+
+/** A member's address, or only the name of its pod. @param {string} address */
+export const memberName = (address) => address.replace(/^([a-z][^.]*)\..*\.svc\b.*/, "$1");

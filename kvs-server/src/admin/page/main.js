@@ -4,7 +4,7 @@
 
 import * as cards from "./cards.js";
 import { element, show } from "./elements.js";
-import { age, clock } from "./format.js";
+import { age, clock, memberName } from "./format.js";
 import { Metrics } from "./metrics.js";
 import { History } from "./plots.js";
 import { banner, judge } from "./verdict.js";
@@ -17,6 +17,8 @@ const history = new History();
 const figures = /** @type {HTMLElement} */ (document.getElementById("figures"));
 /** @type {number | undefined} */
 let answeredAt;
+/** The name of the server in its last answer. */
+let name = location.host;
 
 /** @param {string} path is relative, so that the page works behind a proxy */
 async function get(path) {
@@ -31,22 +33,34 @@ const read = () =>
 
 /** @param {import("./verdict.js").Verdict} verdict */
 function announce(verdict) {
-  document.title = `${verdict[1]} · Aryavarth KVS`;
+  document.title = `${name} · ${verdict[1]} · Aryavarth KVS`;
   show("verdict", [banner(verdict)]);
 }
 
 /** @param {import("./status").Status} status @param {Metrics} metrics */
 function showState(status, metrics) {
-  const { store, version, engine, pool, uptimeSeconds } = status;
-  const parts = [store, `version ${version}`, `engine ${engine}`, `pool ${pool}`, `up for ${age(uptimeSeconds)}`];
+  const { store, version, engine, pool, uptimeSeconds, replication, addr } = status;
+  name = replication ? memberName(replication.address) : (store ?? addr);
+  const parts = [
+    store !== name && store,
+    `version ${version}`,
+    `engine ${engine}`,
+    `pool ${pool}`,
+    `up for ${age(uptimeSeconds)}`,
+  ];
   const unbroken = parts.flatMap((part) => (part ? [part.replaceAll(" ", "\u00a0")] : []));
-  show("server", [element("span", "", unbroken.join(" · "))]);
+  show("server", [element("strong", "", name), element("span", "", ` · ${unbroken.join(" · ")}`)]);
   announce(judge(status));
   history.add(metrics);
   show("group", [cards.members(status), cards.shards(status), cards.archive(status)]);
   show("plots", history.cards());
-  show("data", [cards.keys(status, metrics), cards.volume(status), cards.compaction(status, metrics)]);
-  show("connect", [cards.connect(status)]);
+  show("data", [
+    cards.keys(status, metrics),
+    cards.memory(status, metrics),
+    cards.volume(status),
+    cards.compaction(status, metrics),
+  ]);
+  show("connect", [cards.connect(status), cards.hints(status)]);
   // A server that opens its data has no figures yet.
   figures.hidden = status.state === "starting";
   answeredAt = Date.now();
@@ -55,8 +69,8 @@ function showState(status, metrics) {
 function showOutage() {
   history.interrupt();
   figures.hidden = true;
-  show("server", []);
-  const since = answeredAt === undefined ? undefined : `Its last answer came at ${clock(answeredAt)}.`;
+  show("server", [element("strong", "", name)]);
+  const since = answeredAt === undefined ? undefined : `The last answer of ${name} came at ${clock(answeredAt)}.`;
   announce([
     "bad",
     "The server does not answer",

@@ -21,6 +21,7 @@ function readingOf(metrics, run) {
     failed: outcomes.get("failed") ?? 0,
     busy: metrics.sum("kvs_pool_busy_seconds_total") / (metrics.sum("kvs_pool_workers") || 1),
     clients: metrics.by("kvs_connections", "listener").get("client") ?? 0,
+    blocked: metrics.sum("kvs_blocked_clients"),
     latency: metrics.buckets("kvs_request_duration_seconds"),
     fsync: metrics.buckets("kvs_wal_fsync_duration_seconds"),
   };
@@ -46,6 +47,12 @@ const ERRORS = [
   ["failed", "bad", rate("failed")],
 ];
 
+/** @type {Line[]} */
+const CLIENTS = [
+  ["open", "first", (_, now) => now.clients],
+  ["blocked", "second", (_, now) => now.blocked],
+];
+
 /** @type {Plot[]} */
 const PLOTS = [
   ["Requests/s", count, 10, [["", "first", rate("requests")]]],
@@ -53,7 +60,7 @@ const PLOTS = [
   ["Latency", seconds, 1e-4, quantiles("latency")],
   ["Fsync time", seconds, 1e-4, quantiles("fsync")],
   ["Pool load", percent, 0.1, [["busy", "first", rate("busy")]]],
-  ["Connections", count, 5, [["", "first", (_, now) => now.clients]]],
+  ["Connections", count, 5, CLIENTS],
 ];
 
 export class History {
@@ -97,7 +104,7 @@ function draw([title, format, leastTop, lines], readings) {
   svg.append(shape("path", { class: "grid", d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join("") }));
   lines.forEach(([, tone], line) => {
     let [stroke, area] = ["", ""];
-    values[line].forEach((value, index, all) => {
+    (lines === ERRORS ? peaks(values[line]) : values[line]).forEach((value, index, all) => {
       if (value === undefined) return;
       const y = (HEIGHT * (1 - value / top)).toFixed(1);
       // A value describes the time since the reading before it.
@@ -111,11 +118,18 @@ function draw([title, format, leastTop, lines], readings) {
   });
   return card(
     title,
-    lines.map(([name, tone], line) => dot(tone, `${name} ${format(values[line].at(-1))}`.trim())),
+    lines.map(([name, tone], line) => {
+      const latest = values[line].at(-1);
+      return dot(lines === ERRORS && !latest ? "quiet" : tone, `${name} ${format(latest)}`.trim());
+    }),
     element("div", "plot", element("div", "scale", format(top)), svg),
     element("div", "axis", element("span", "", clock(start)), element("span", "", clock(end))),
   );
 }
+
+/** Leaves out each zero that is not beside another value. @param {(number | undefined)[]} values */
+const peaks = (values) =>
+  values.map((value, index) => (value || values[index - 1] || values[index + 1] ? value : undefined));
 
 /** The next number that begins with 1, 2 or 5. @param {number} value */
 function roundedUp(value) {

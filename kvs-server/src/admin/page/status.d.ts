@@ -16,6 +16,9 @@ export interface Status {
   liveBytes?: number;
   deadBytes?: number;
   diskBytes: number;
+  indexBytes?: number;
+  memoryBytes?: number;
+  memoryLimitBytes?: number;
   damagedSegments?: number;
   compacting?: boolean;
   compactions?: number;
