@@ -23,7 +23,7 @@ With several stores selected, each tile shows the worst store, and the counts ar
 | Leader | the leader's pod or address | | a store has no leader, or its single server is not ready | `not replicated` |
 | Failed requests | the share of requests with a server error | from 0.1 % | from 1.44 % | `idle` |
 | p99 of get, p99 of set | the time in the server | from 82 ms | from 500 ms | `idle` |
-| Disk used | the fullest volume | from 85 % | from 95 % | |
+| Disk used | the fullest volume | as the alert `KvsDiskSpaceLow`: from 85 %, and earlier below 5 GiB | writes are refused, or from 95 % | |
 | Last backup | the age of the newest complete KvsBackup | from 26 hours | from 50 hours | `no KvsBackup`; `not every store` has one |
 | Certificate days | whole days until the first certificate expires | below 14 | below 2 | `no TLS` |
 | Firing alerts | the alerts of the selected stores, and those that name no store | warnings | a critical alert | |

@@ -22,3 +22,4 @@ pub mod metrics;
 pub mod picture;
 pub mod prometheus;
 pub mod rules;
+mod space;

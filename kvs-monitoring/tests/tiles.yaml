@@ -78,8 +78,8 @@ several stores:
     kvs_replication_leader{orders-1}: 1
     kvs_requests_total{orders-0,outcome="ok"}: 0+60000x5
     kvs_requests_total{orders-0,outcome="failed"}: 0
-    kvs_engine_disk_available_bytes{orders-0}: 80
-    kvs_engine_disk_capacity_bytes{orders-0}: 100
+    kvs_engine_disk_available_bytes{orders-0}: 80000000000
+    kvs_engine_disk_capacity_bytes{orders-0}: 100000000000
     kvs_tls_certificate_expiry_timestamp_seconds{orders-0}: 2600000
     kvs_operator_last_backup_timestamp_seconds{namespace="kvs-system",store_namespace="shop",store="orders"}: 100
     up{users-0}: 1
@@ -88,8 +88,8 @@ several stores:
     kvs_replication_leader{users-0}: 1
     kvs_requests_total{users-0,outcome="ok"}: 0+30x5
     kvs_requests_total{users-0,outcome="failed"}: 0+30x5
-    kvs_engine_disk_available_bytes{users-0}: 1
-    kvs_engine_disk_capacity_bytes{users-0}: 10
+    kvs_engine_disk_available_bytes{users-0}: 1000000000
+    kvs_engine_disk_capacity_bytes{users-0}: 10000000000
     kvs_tls_certificate_expiry_timestamp_seconds{users-0}: 0
     kvs_operator_last_backup_timestamp_seconds{store_namespace="shop",store="deleted"}: -900000
     ALERTS{users-0,alertname="KvsErrorBudgetBurn",alertstate="firing",severity="critical"}: 1
@@ -98,7 +98,7 @@ several stores:
     Members ready: [3 of 4, 0.667]
     Leader: [one per store, 0]
     Failed requests: ["", 0.5]
-    Disk used: ["", 0.9]
+    Disk used: [90%, 1]
     Last backup: ["", -2]
     Certificate days: ["", 30]
     Firing alerts: ["2", 2]
@@ -110,7 +110,7 @@ one of several stores:
     Members ready: [2 of 3, 0.667]
     Leader: [orders-1, 0]
     Failed requests: ["", 0]
-    Disk used: ["", 0.2]
+    Disk used: [20%, 0]
     Last backup: ["", 200]
     Firing alerts: ["1", 1]
 
@@ -136,10 +136,27 @@ a store whose backup covers a further shard:
   tiles:
     Last backup: ["", 200]
 
+a small volume that raises the alert, beside a fuller one that does not:
+  series:
+    kvs_engine_disk_available_bytes{carts-0}: 220000000
+    kvs_engine_disk_capacity_bytes{carts-0}: 1000000000
+    kvs_engine_disk_available_bytes{users-0}: 16000000000
+    kvs_engine_disk_capacity_bytes{users-0}: 100000000000
+  tiles:
+    Disk used: [78%, 1]
+
+a small volume that refuses writes:
+  series:
+    kvs_engine_disk_available_bytes{carts-0}: 120000000
+    kvs_engine_disk_capacity_bytes{carts-0}: 1000000000
+    kvs_engine_read_only{carts-0}: 1
+  tiles:
+    Disk used: [88%, 2]
+
 no store:
   series:
     up{job="another-program"}: 1
   tiles:
     Members ready: [0 of 0, 0]
     Leader: [no data, -1]
-    Disk used: null
+    Disk used: [no data, -1]

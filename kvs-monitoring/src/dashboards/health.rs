@@ -9,6 +9,7 @@
 use super::panel::Scale::{Count, Seconds, Share};
 use super::tile::Level::{Critical, Good, Warning};
 use super::tile::{Level, TEXT, Tile};
+use crate::space::low_space;
 
 /// Aggregates an expression by store.
 macro_rules! by_store {
@@ -196,6 +197,40 @@ const ALERTS: &str = concat!(
     with_text!("no data", "vector(-1)")
 );
 
+macro_rules! used_percent {
+    () => {
+        "round(100 - 100 * kvs_engine_disk_available_bytes{T} / (kvs_engine_disk_capacity_bytes{T} > 0))"
+    };
+}
+
+/// The used percentage of the volume in the worst state, plus 1000 times that state.
+macro_rules! worst_volume {
+    () => {
+        concat!(
+            concat!(
+                "max(2000 + ",
+                used_percent!(),
+                " and (kvs_engine_read_only{T} == 1 or ",
+                used_percent!(),
+                " >= 95)"
+            ),
+            concat!(" or 1000 + ", used_percent!(), " and (", low_space!("{T}"), ")"),
+            concat!(" or ", used_percent!(), ")")
+        )
+    };
+}
+
+/// The value is 1 under the condition of the alert `KvsDiskSpaceLow`, which depends on the size of the volume. It is 2
+/// if writes are refused, and from 95 % on.
+const DISK: &str = concat!(
+    r#"label_replace(count_values("text", "#,
+    worst_volume!(),
+    r#" % 1000), "text", "$1%", "text", "(.+)") * on () group_left () floor("#,
+    worst_volume!(),
+    " / 1000) or on () ",
+    with_text!("no data", "vector(-1)")
+);
+
 /// The first threshold is that of the latency budget.
 const LATENCY: &[(f64, Level)] = &[(0.0, Good), (0.081_92, Warning), (0.5, Critical)];
 const NO_REQUESTS: &[(i8, &str)] = &[(-1, "idle")];
@@ -240,9 +275,9 @@ pub(super) const TILES: &[Tile] = &[
         columns: 2,
         ..Tile::new(
             "Disk used",
-            Share,
-            &[("max(1 - kvs_engine_disk_available_bytes{T} / (kvs_engine_disk_capacity_bytes{T} > 0))", "used")],
-            &[(0.0, Good), (0.85, Warning), (0.95, Critical)],
+            Count,
+            &[(DISK, TEXT)],
+            &[(0.0, Good), (1.0, Warning), (2.0, Critical)],
             "How full is the fullest volume?",
         )
     },

@@ -1,6 +1,7 @@
 //! The list of all alerts.
 
 use super::alert::{Alert, By, Severity};
+use crate::space::low_space;
 use By::{Installation, Job, Member, Namespace, Operator, Pod, Pool, Server, Store, StoreOfOperator};
 use Severity::{Page, Ticket};
 
@@ -440,12 +441,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsDiskSpaceLow",
         severity: Ticket,
         by: Server,
-        // Writes fail when only the engine's reserve is free. The margin above it is a tenth of the volume, and at least
-        // two segments. A larger margin would fire for a cache, which is evicted just above it.
-        expression: "max by (%server) (kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) < 0.15 or \
-                     kvs_engine_disk_available_bytes / (kvs_engine_disk_capacity_bytes > 0) and \
-                     kvs_engine_disk_available_bytes < clamp_max(kvs_engine_disk_capacity_bytes / 8, 256 * 2^20) + \
-                     clamp_min(kvs_engine_disk_capacity_bytes / 10, 16 * 2^20))",
+        expression: concat!("max by (%server) (", low_space!(""), ")"),
         wait: "5m",
         summary: "A volume is nearly full.",
         description: "The free space of {target} is close to the reserve, at which writes are refused.",
