@@ -33,5 +33,6 @@ mod support;
 mod terminal;
 mod to_redis;
 mod transfer;
+mod tutorial;
 mod typed;
 mod watch;

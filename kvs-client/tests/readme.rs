@@ -10,13 +10,11 @@
 use crate::support;
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use rustix::process::{Pid, Signal, kill_process};
+use support::checkout::Checkout;
 use support::console::{Example, examples};
-use support::{Server, free_address, poll, programs};
+use support::{Server, free_address, poll};
 
 const README: &str = include_str!("../../README.md");
 const INSTALL: &str = include_str!("../../docs/install.md");
@@ -24,55 +22,14 @@ const COMMANDS: &str = include_str!("../../docs/server.md");
 /// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
 
-/// A directory that imitates a checkout with all programs built. Dropping this value stops the server that `make run`
-/// started in the directory.
-struct Checkout(tempfile::TempDir);
-
-impl Checkout {
-    /// Links the built programs into a temporary directory, and adds a fake `cargo` whose `build` does nothing.
-    fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        for name in ["Makefile", "Cargo.toml", "scripts"] {
-            symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name), directory.path().join(name)).unwrap();
-        }
-        let (built, tools) = (directory.path().join("target/quick"), directory.path().join("tools"));
-        fs::create_dir_all(&built).unwrap();
-        for program in ["kvs-client", "kvs-server"] {
-            symlink(programs().join(program), built.join(program)).unwrap();
-        }
-        fs::create_dir(&tools).unwrap();
-        fs::write(tools.join("cargo"), "#!/bin/sh\n[ \"$1\" = build ]\n").unwrap();
-        fs::set_permissions(tools.join("cargo"), fs::Permissions::from_mode(0o755)).unwrap();
-        Self(directory)
-    }
-
-    fn path(&self) -> &Path {
-        self.0.path()
-    }
-}
-
-impl Drop for Checkout {
-    fn drop(&mut self) {
-        let pid = fs::read_to_string(self.path().join("kvs-server.pid")).ok();
-        if let Some(pid) = pid.and_then(|pid| Pid::from_raw(pid.trim().parse().ok()?)) {
-            let _ = kill_process(pid, Signal::KILL);
-        }
-    }
-}
-
 /// Runs lines in a shell with a clean environment. Returns the output, including errors.
-fn shell(directory: &Path, addr: &str, lines: &str) -> String {
+fn shell(checkout: &Checkout, addr: &str, lines: &str) -> String {
+    let directory = checkout.path();
     let script = directory.join("script");
     fs::write(&script, format!("exec 2>&1\n{lines}")).unwrap();
     let printed = directory.join("printed");
-    let mut shell = Command::new("bash");
-    shell
-        .args(["--norc", "script"])
-        .current_dir(directory)
-        .stdin(Stdio::null())
-        .stdout(fs::File::create(&printed).unwrap());
-    let path = format!("{}:{}", directory.join("tools").display(), std::env::var("PATH").unwrap());
-    shell.env_clear().env("PATH", path).env("LC_ALL", "C").env("KVS_ADDR", addr);
+    let mut shell = checkout.bash();
+    shell.arg("script").env("KVS_ADDR", addr).stdin(Stdio::null()).stdout(fs::File::create(&printed).unwrap());
     let mut shell = shell.spawn().unwrap();
     let ended = poll(|| shell.try_wait().unwrap());
     let _ = shell.kill();
@@ -95,14 +52,14 @@ fn the_documented_tour_and_maintenance_commands_work() {
     let directory = Checkout::new();
     let addr = free_address();
     let first_command = README.split_once("```sh\n").unwrap().1.lines().next().unwrap();
-    let printed = shell(directory.path(), &addr.to_string(), first_command);
+    let printed = shell(&directory, &addr.to_string(), first_command);
     assert!(printed.contains("greeting is \"hello\""), "{printed}");
     let examples = examples(INSTALL);
     assert!(examples.len() > 8, "the tour has {} commands", examples.len());
     let typed = |Example { command, .. }: &Example| format!("echo; echo '{MARK}'\n{command}\n");
     let lines: String = examples.iter().map(typed).collect();
     let lines = lines.replace("127.0.0.1/4000", &format!("127.0.0.1/{}", addr.port()));
-    let printed = shell(directory.path(), &addr.to_string(), &lines);
+    let printed = shell(&directory, &addr.to_string(), &lines);
     let mark = format!("\n{MARK}\n");
     let found: Vec<&str> = printed.split(&mark).skip(1).collect();
     assert_eq!(found.len(), examples.len(), "{printed}");
@@ -115,14 +72,14 @@ fn the_documented_tour_and_maintenance_commands_work() {
     assert!(INSTALL.contains(stop));
     // The data directory stays locked until the server has exited.
     let wait = "until target/quick/kvs-server stats --data-dir kvs; do sleep 0.1; done";
-    shell(directory.path(), &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
+    shell(&directory, &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
     let other = Server::start(&directory.path().join("other"));
     let lines = COMMANDS.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
     assert!(lines.lines().count() >= 7, "{lines}");
     for line in lines.lines() {
         let line = line.replace("other:4000", &other.addr.to_string()).replace(" /backups", " backups");
         let command = format!("set -euo pipefail; PATH=target/quick:$PATH\n{line}\necho 'all well'");
-        let printed = shell(directory.path(), &addr.to_string(), &command);
+        let printed = shell(&directory, &addr.to_string(), &command);
         assert!(printed.ends_with("all well\n"), "docs/server.md: {line}\n{printed}");
     }
     other.run(["get", "k"]).assert_prints("v\n");
@@ -132,12 +89,12 @@ fn the_documented_tour_and_maintenance_commands_work() {
 fn make_run_starts_one_server_and_names_the_port_that_is_in_use() {
     let (directory, addr) = (Checkout::new(), free_address().to_string());
     for starts in [true, false] {
-        let printed = shell(directory.path(), &addr, "make run");
+        let printed = shell(&directory, &addr, "make run");
         assert_eq!(printed.contains("start the server"), starts, "{printed}");
         assert!(printed.contains("greeting is \"hello\""), "{printed}");
         let page = printed.split_once("status page is at http://").unwrap().1.split('/').next().unwrap();
         assert!(page.starts_with("127.0.0.1:") && kvs_testing::http_get(page.parse().unwrap(), "/").0 == 200, "{page}");
     }
-    let printed = shell(Checkout::new().path(), &addr, "make run");
+    let printed = shell(&Checkout::new(), &addr, "make run");
     assert!(printed.contains(&format!("cannot listen on {addr}: ")) && printed.contains("KVS_ADDR="), "{printed}");
 }

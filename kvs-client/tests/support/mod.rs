@@ -8,6 +8,7 @@
 )]
 
 pub mod certificates;
+pub mod checkout;
 pub mod cluster;
 pub mod console;
 pub mod fake;
