@@ -101,6 +101,20 @@ async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() 
 }
 
 #[tokio::test]
+async fn a_stateful_set_that_is_deleted_during_a_reconcile_does_not_return_with_its_old_pvc_template() {
+    let spec = "{storage: {storageClassName: new}, threadPool: {strategy: rayon}}";
+    let mut before = Fixture::applied("{storage: {storageClassName: old}}").await;
+    before.apply(spec).await;
+    let write = before.server.calls().pop().unwrap();
+    assert_eq!(write.body["metadata"]["uid"], SET, "the API server creates no object with a uid");
+
+    let mut after = Fixture::new();
+    apply(&after.cluster, &valid(&store_with(spec)), &mut before.observed).await;
+    after.apply(spec).await;
+    assert_eq!(after.server.get(SET).unwrap()["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"], "new");
+}
+
+#[tokio::test]
 async fn manual_changes_are_reverted() {
     let mut fixture = Fixture::applied("{}").await;
     fixture.server.edit(SERVICE, |service| service["spec"]["ports"][0]["port"] = json!(4100));

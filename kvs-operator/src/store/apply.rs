@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! * An object that does not belong to the store is never changed.
+//! * A manifest with the PVC template of a StatefulSet never creates the next one, which needs that of the spec.
 //! * Pods are created and replaced only if their Secrets are usable.
 //! * The configuration changes only if the API server accepts the corresponding pod template. Otherwise a restarted pod
 //!   would read the new configuration with the old template.
@@ -77,6 +78,9 @@ impl Applier<'_> {
             };
             if let Some(live) = &live {
                 manifest.keep_restart(live);
+            } else if manifest.kind == ManagedKind::StatefulSet && self.observed.stateful_set.is_some() {
+                // The deletion starts another reconcile.
+                return Ok(());
             }
             let (kind, name) = (manifest.kind, manifest.name.clone());
             match live.as_ref().and_then(|live| other_owner(store, live)) {

@@ -21,7 +21,7 @@ use super::field_managers::take_over;
 use super::outcome::How;
 use crate::error::Error;
 use crate::runtime::cluster::{Mode, Objects};
-use crate::store::build::Manifest;
+use crate::store::build::{ManagedKind, Manifest};
 
 /// Returns the change that would make an object match its manifest; `None` if it already matches. Writes nothing.
 pub(super) async fn needed_change(
@@ -54,6 +54,10 @@ pub(super) async fn write(
         return Ok((objects.apply(&manifest.name, &manifest.body, Mode::Write).await?, true));
     };
     let mut manifest = manifest.clone();
+    if manifest.kind == ManagedKind::StatefulSet {
+        // Without the uid, the apply would recreate a StatefulSet that was just deleted, with its old PVC template.
+        manifest.body["metadata"]["uid"] = live.uid().into();
+    }
     // The manifest is unchanged, so this write reverts a manual edit.
     if manifest.was_applied_to(&live) {
         live = take_over(objects, &live).await?.unwrap_or(live);
