@@ -368,6 +368,8 @@ impl KvsStoreSpec {
 
 /// The type of the condition that only a standby has.
 pub(crate) const FOLLOWING: &str = "Following";
+/// The condition reason of a sealed store.
+pub(crate) const HANDED_OVER: &str = "HandedOver";
 
 impl KvsStore {
     /// The conditions of the status; empty if the store has no status yet.
@@ -385,6 +387,12 @@ impl KvsStore {
     #[must_use]
     pub fn is_available(&self) -> bool {
         self.spec.desired_state == DesiredState::Running && self.has(ConditionType::Available)
+    }
+
+    /// Whether the store can be backed up. A sealed store serves no key, but may have writes that its successor lacks.
+    pub(crate) fn serves_backups(&self) -> bool {
+        let available = find_condition(self.conditions(), ConditionType::Available);
+        self.is_available() || available.is_some_and(|found| found.reason == HANDED_OVER)
     }
 
     /// Whether the store waits for a hand-over.

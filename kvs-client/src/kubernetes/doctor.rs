@@ -83,7 +83,7 @@ fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
 /// Whether a store with several members has failed to serve, although it should.
 fn is_down(store: &Value) -> bool {
     let has = |name, holds| Condition::find(store, name).is_some_and(|found| found.holds == holds);
-    let should_serve = !wants_hibernation(store) && standby::name(store).is_none();
+    let should_serve = !wants_hibernation(store) && standby::name(store).is_none() && !standby::is_handed_over(store);
     member_count(store) > 1 && should_serve && has("Available", false) && has("Degraded", true)
 }
 
@@ -102,7 +102,7 @@ fn restoring(store: &Value, id: &StoreName) -> Option<Finding> {
 fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
     let archiving =
         Condition::find(store, "Archiving").filter(|found| !found.holds || found.reason == "StoreReplaced")?;
-    Condition::find(store, "Available").filter(|available| available.holds)?;
+    Condition::find(store, "Available").filter(|available| available.holds || standby::is_handed_over(store))?;
     let next = match archiving.reason.as_str() {
         "StoreReplaced" | "ArchiveHalted" => id.plugin("backups"),
         // The condition Degraded has this reason too.

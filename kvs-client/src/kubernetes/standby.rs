@@ -1,4 +1,4 @@
-//! Describes a standby for `status` and `doctor`, from its KvsStore alone.
+//! Describes a standby or a sealed store, from its KvsStore alone.
 
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::hand_over::MAX_STANDBY_LAG_MS;
@@ -9,6 +9,11 @@ use crate::connection::api_server::Condition;
 /// The name of a store that waits for a hand-over.
 pub(super) fn name(store: &Value) -> Option<&str> {
     store["spec"]["bootstrap"]["standby"].as_str().filter(|_| store["status"]["restored"].is_null())
+}
+
+/// Whether a store is sealed.
+pub(super) fn is_handed_over(store: &Value) -> bool {
+    Condition::find(store, "Degraded").is_some_and(|found| found.reason == "HandedOver")
 }
 
 /// Whether a store is a standby that keeps up. The time shows a condition that a stopped operator has left behind.

@@ -97,7 +97,7 @@ async fn prerequisites(
 ) -> Result<Prerequisites, Error> {
     let namespace = backup.namespace().unwrap_or_default();
     let store = cluster.objects::<KvsStore>(&namespace).get(&backup.spec.store_ref.name).await?;
-    let has_own = store.as_ref().is_some_and(KvsStore::is_available);
+    let has_own = store.as_ref().is_some_and(KvsStore::serves_backups);
     let awaiting = if has_own { None } else { awaiting(stores, backup) };
     let store = awaiting.or(store).map(|store| {
         let validation = validate_for_job(&store, settings);

@@ -141,7 +141,7 @@ fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup)
     if let Some(problem) = secrets.problems().find(|problem| problem.effect != Effect::Degrades) {
         return wait(problem.reason, problem.message.clone());
     }
-    if !store.is_available() {
+    if !store.serves_backups() {
         return wait("StoreNotAvailable", format!("KvsStore {name} is not available; see its conditions"));
     }
     let lacks_ca = matches!(&secrets.certificate, Some(Ok(certificate)) if !certificate.has_authorities);

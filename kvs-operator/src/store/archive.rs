@@ -21,7 +21,7 @@ use super::observe::Observed;
 use super::part::Part;
 use super::validate::ValidStore;
 use super::{bucket, hand_over, target};
-use crate::crd::Archive;
+use crate::crd::{Archive, HANDED_OVER};
 use crate::error::Error;
 use crate::names;
 use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY};
@@ -178,7 +178,7 @@ fn condition<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> C
     };
     let Progress { range_ms, gaps, last_gap_ms, problem, is_halted, former_data_ms, .. } = report.clone();
     if let Some(end) = report.handed_over {
-        return ConditionValue::no("HandedOver", format!("The archive was handed over to {}", end.to));
+        return ConditionValue::no(HANDED_OVER, format!("The archive was handed over to {}", end.to));
     }
     if is_halted {
         let message = format!("The present data can't be restored; {}", problem.unwrap_or_else(logs));

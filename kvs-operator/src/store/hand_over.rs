@@ -12,7 +12,7 @@ use super::observe::Observed;
 use super::part::{Part, RETRY};
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
-use crate::crd::{FOLLOWING, KvsStore};
+use crate::crd::{FOLLOWING, HANDED_OVER, KvsStore};
 use crate::diagnosis::explain;
 use crate::problem::{Effect, Problem};
 use crate::runtime::condition::ConditionValue;
@@ -71,10 +71,11 @@ fn problem(report: Option<Following>, until: Option<Timestamp>) -> Option<Proble
     })
 }
 
-fn sealed(evidence: &Evidence) -> Option<Problem> {
+/// The problem of a store that was handed over.
+pub(super) fn sealed(evidence: &Evidence) -> Option<Problem> {
     let to = evidence.views.values().find_map(|view| view.sealed_for)?;
     let message = format!(
         "The store was handed over to {to}, and serves no key; when {to} serves, delete this store and its PVCs"
     );
-    Some(Problem::degrades("HandedOver", message))
+    Some(Problem::degrades(HANDED_OVER, message))
 }

@@ -30,7 +30,7 @@ use super::part::Part;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
 use super::validate::{ValidStore, ValidationError, image_tag};
-use super::volumes;
+use super::{hand_over, volumes};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
@@ -347,7 +347,8 @@ fn available(rollout: Rollout, is_serving: bool, evidence: &Evidence, ready_summ
     // If no member responds to the operator's polls, the store counts as available when a majority is ready. Older
     // servers stay ready without a leader.
     if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted && !evidence.is_leaderless()) {
-        ConditionValue::yes("Serving", ready_summary)
+        let sealed = hand_over::sealed(evidence);
+        sealed.as_ref().map_or_else(|| ConditionValue::yes("Serving", ready_summary), ConditionValue::because_of)
     } else {
         ConditionValue::no("NotServing", ready_summary)
     }

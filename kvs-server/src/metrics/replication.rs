@@ -19,7 +19,8 @@ pub(super) fn export(to: &Builder, status: &Replication) {
     }
     to.value(&catalogue::REPLICATION_ELECTIONS, status.elections);
     to.value(&catalogue::REPLICATION_FAILED_PROPOSALS, status.failed_proposals);
-    if let Some(archive) = &status.archive {
+    // After a hand-over, the successor reports the archive.
+    if let Some(archive) = status.archive.as_ref().filter(|archive| archive.handed_over.is_none()) {
         let (start, end) = archive.range_ms.unwrap_or_default();
         to.value(&catalogue::ARCHIVE_TIMESTAMP, end / 1000);
         to.value(&catalogue::ARCHIVE_START_TIMESTAMP, start / 1000);
@@ -56,6 +57,15 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn the_archive_of_a_sealed_store_can_be_late_only_until_it_has_ended() {
+        for (end, is_exported) in [(Value::Null, true), (json!({"to": "west", "index": 7}), false)] {
+            let (scrape, status) = (Builder::default(), json!({"sealedFor": "west", "archive": {"handedOver": end}}));
+            export(&scrape, &serde_json::from_value(status).unwrap());
+            assert_eq!(scrape.registry.gather().iter().any(|it| it.name().starts_with("kvs_archive_")), is_exported);
+        }
+    }
 
     #[test]
     fn only_the_leader_exports_spare_members_and_missing_entries() {

@@ -181,3 +181,11 @@ fn a_majority_on_one_node_or_in_one_zone_is_a_warning() {
     world.valid.spec.scheduling.spread = crate::crd::Spread::Disabled;
     assert!(warning(&world).starts_with("False"));
 }
+
+#[test]
+fn a_sealed_store_is_not_available() {
+    let mut world = World::new(&["new"; 3], Some(0));
+    assert!(condition(&world, "Available").starts_with("True"));
+    world.view(0).sealed_for = "west".parse().ok();
+    assert!(condition(&world, "Available").starts_with("False HandedOver"));
+}
