@@ -7,6 +7,8 @@
 //! archive/shard-0-GROUP/log/HOUR/FIRST-LAST-AT.gz   the entries FIRST to LAST, which are all entries before the time AT
 //! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
 //! archive/shard-0-GROUP/END                         another timeline has taken over, or a standby may
+//! archive/shard-0-GROUP/OUTCOME                     the standby has taken over, or a restore has cancelled that
+//! archive/shard-0-GROUP/STANDBY                     empty; a standby has tested its right to write
 //! ```
 //!
 //! Invariants:
@@ -37,6 +39,6 @@ pub use history::{FOUNDING_INDEX, History};
 pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
 pub use log::{LogWriter, checksum_of_entry, read_log};
 pub use point::{Flushed, Part, Point};
-pub use records::{Begin, End, Start};
+pub use records::{Begin, End, Outcome, Start};
 pub use time::Until;
 pub use timeline::{Item, Run, Timeline};

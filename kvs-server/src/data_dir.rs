@@ -16,6 +16,8 @@ pub(crate) mod parts;
 pub(crate) mod replaced;
 pub(crate) mod replay;
 pub(crate) mod restored;
+#[cfg(feature = "replication")]
+mod seal;
 mod small_file;
 #[cfg(feature = "replication")]
 mod standby;

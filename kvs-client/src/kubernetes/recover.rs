@@ -125,6 +125,9 @@ impl Survey {
     /// The pod to start the new group from, or the reason why the store must not be recovered.
     fn survivor(&self, id: &StoreName) -> Result<&str, String> {
         let doctor = format!("`{}` shows what else is wrong", id.plugin("doctor"));
+        if let Some(to) = self.group.0.iter().find_map(|member| member.view.sealed_for) {
+            return Err(format!("{id} was handed over to {to}, and a new group would accept writes beside that store"));
+        }
         if let Some(leader) = self.group.leader() {
             return Err(format!("{id} has the leader {leader}, and needs no recovery; {doctor}"));
         }
@@ -242,7 +245,10 @@ mod tests {
         let (mut follower, mut founder) = (voter(), empty());
         follower["replication"]["leader"] = "orders-2.orders-peers:4001".into();
         founder["keys"] = 7.into();
+        let mut sealed = voter();
+        sealed["replication"]["sealedFor"] = "west".into();
         for (statuses, refusal) in [
+            ([sealed, empty(), empty()], "was handed over to west"),
             ([follower, Value::Null, Value::Null], "has the leader orders-2"),
             ([voter(), voter(), empty()], "still has its data"),
             ([founder, voter(), empty()], "orders-0 already waits"),

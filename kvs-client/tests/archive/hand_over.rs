@@ -177,9 +177,79 @@ fn of_two_hand_overs_one_holds_and_a_restore_cancels_it() {
     scene.succeed("kvs-server restore --replace --from TARGET --until latest --data-dir data");
     let (restored_at, server) = (time::now(), scene.member("data"));
     assert_eq!(content(&server), expected);
+    let late = Standby::start(&scene, winner, "late");
+    late.complains("has cancelled the hand-over");
+    assert!(scene.run(&format!("kvs-client hand-over --force TARGET --to {winner}")).errors.contains("has cancelled"));
     let _archiver = archive(&scene, &server);
     standby.reaches(restored_at);
-    Standby::start(&scene, winner, "late").reaches(restored_at);
+    late.reaches(restored_at);
+}
+
+/// Tries to replace the data of `east`.
+fn restore_is_refused(scene: &Scene, source: &str, cause: &str) {
+    let outcome = scene.run(&format!("kvs-server restore --replace --data-dir east --from {source}"));
+    assert!(outcome.code != Some(0) && outcome.errors.contains(cause), "{}", outcome.errors);
+}
+
+#[test]
+fn no_restore_and_no_recovery_lifts_the_seal_when_the_standby_has_taken_over() {
+    let (scene, peer) = (Scene::new(None), free_address().to_string());
+    let east = ready(member(&scene, "east", (&peer, &peer), ""));
+    let archiver = archive(&scene, &east);
+    east.succeed("hand-over --to west");
+    // The backup also writes the seal into the files of the store.
+    east.succeed(&format!("backup {}", scene.path("backup").display()));
+    drop((archiver, east));
+    restore_is_refused(&scene, "TARGET --until 2020-01-01T00:00:00Z", "does not cover");
+    Standby::start(&scene, "west", "west").finishes();
+    restore_is_refused(&scene, "TARGET --until latest", "has taken over");
+    restore_is_refused(&scene, "backup --archive TARGET", "has taken over");
+    restore_is_refused(&scene, "backup", "whether that standby serves");
+
+    scene.succeed("kvs-server recover --data-dir east");
+    let group = format!("--replication-members {peer} --replication-self {peer}");
+    let start = scene.run(&format!("kvs-server --addr 127.0.0.1:0 --data-dir east {group}"));
+    assert!(start.errors.contains("was handed over to west"), "{}", start.errors);
+    fs::remove_file(scene.path("east/raft/LEAVE")).unwrap();
+    is_sealed(&member(&scene, "east", (&peer, &peer), ""));
+}
+
+/// Forces a hand-over to `west`.
+fn force(scene: &Scene) {
+    let plan = scene.run("kvs-client hand-over --to west --force TARGET");
+    let timeline = plan.errors.split_whitespace().next_back().unwrap();
+    scene.succeed(&format!("kvs-client hand-over --to west --force TARGET --timeline {timeline}"));
+}
+
+#[test]
+fn a_store_that_is_recovered_after_a_forced_hand_over_is_sealed() {
+    let scene = Scene::new(None);
+    drop(archive(&scene, &scene.member("east")));
+    force(&scene);
+    Standby::start(&scene, "west", "west").finishes();
+    restore_is_refused(&scene, "TARGET --until latest", "has taken over");
+    scene.succeed("kvs-server recover --data-dir east");
+    let east = scene.member("east");
+    let _archiver = scene.start_archiver(east.addr, "--interval 50ms");
+    is_sealed(&east);
+}
+
+#[test]
+fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
+    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
+    let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");
+    let members = peers.each_ref().map(start).map(ready);
+    members[0].succeed("set all vote");
+    drop(members);
+    let members = [&peers[0], &peers[1]].map(start).map(ready);
+    let _archiver = archive(&scene, &members[0]);
+    until("the hand-over is refused for the missing member", || {
+        let outcome = members[0].run(["hand-over", "--to", "west"]);
+        assert_ne!(outcome.code, Some(0));
+        outcome.errors.contains("has not reported its version").then_some(())
+    });
+    force(&scene);
+    members.iter().for_each(is_sealed);
 }
 
 fn force_and_return(scene: &Scene) {
@@ -254,7 +324,12 @@ fn a_standby_never_starts_without_the_last_object() {
     fs::rename(&last, scene.path("aside")).unwrap();
     let standby = Standby::start(&scene, "west", "west");
     standby.complains("lacks the last entries");
+    // Even root can't write a file in the place of a directory.
+    let probe = last.ancestors().nth(3).unwrap().join("STANDBY");
+    fs::create_dir(&probe).unwrap();
     fs::write(&last, "damage").unwrap();
+    standby.complains("cannot write");
+    fs::remove_dir(probe).unwrap();
     standby.complains("is damaged");
     fs::rename(scene.path("aside"), last).unwrap();
     standby.finishes();

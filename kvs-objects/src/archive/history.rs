@@ -3,6 +3,8 @@
 //! Invariant: every reader of the same objects finds the same order. So of two timelines that begin together, both
 //! archivers take the same one for the last.
 
+use kvs_protocol::archive::Page;
+
 use super::layout::TimelineId;
 use super::records::Start;
 use super::timeline::Timeline;
@@ -45,6 +47,12 @@ impl<'a> History<'a> {
     #[must_use]
     pub fn of_group(&self, group: u64) -> Option<&'a Timeline> {
         self.0.iter().copied().rfind(|timeline| timeline.id.group == group)
+    }
+
+    /// The last timeline of a log or, if it has none yet, of the group that a restore or `recover` has replaced by it.
+    #[must_use]
+    pub fn of_log(&self, head: &Page) -> Option<&'a Timeline> {
+        self.of_group(head.head.group).or_else(|| self.of_group(head.founding?.replaced?))
     }
 
     /// The timeline of an entry. A group has several if its disk was put back, and their indexes then repeat.

@@ -126,6 +126,18 @@ impl Directory {
         self.location.join("END")
     }
 
+    /// The object that decides a hand-over.
+    #[must_use]
+    pub fn outcome(&self) -> Location {
+        self.location.join("OUTCOME")
+    }
+
+    /// The object with which a standby tests its right to write.
+    #[must_use]
+    pub fn standby(&self) -> Location {
+        self.location.join("STANDBY")
+    }
+
     /// The backup that has all entries up to `from`.
     #[must_use]
     pub fn base(&self, from: u64) -> Location {

@@ -1,4 +1,4 @@
-//! Defines the objects `BEGIN` and `END`, which link the timelines of a shard.
+//! Defines the objects `BEGIN`, `END` and `OUTCOME`, which link the timelines of a shard.
 
 use kvs_protocol::hand_over::{HandOver, Successor};
 use serde::{Deserialize, Serialize};
@@ -90,4 +90,14 @@ impl End {
     pub fn hand_over(&self) -> Option<HandOver> {
         self.to.map(|to| HandOver { to, index: self.index })
     }
+}
+
+/// Which store may serve after a hand-over. It is never replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Outcome {
+    /// The standby.
+    Taken,
+    /// The sealed store, after a restore.
+    Cancelled,
 }

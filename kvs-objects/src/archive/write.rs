@@ -7,12 +7,14 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::Path;
 
 use kvs_protocol::archive::{Event, Mark, Page};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::catalogue::read_json;
 use super::layout::{Directory, MarkKind, ObjectName};
 use super::log::LogWriter;
-use super::records::End;
+use super::records::{End, Outcome};
 use super::timeline::{Item, Timeline};
 use crate::error::is_outage;
 use crate::location::Location;
@@ -40,18 +42,22 @@ impl Directory {
 
     /// Ends the timeline, unless it has ended. Returns the end that holds.
     pub fn finish(&self, end: End) -> io::Result<End> {
-        // Some services ignore the condition of a write.
-        if let Some(earlier) = self.read_end()? {
-            return Ok(earlier);
-        }
-        let bytes = format!("{}\n", json!(end)).into_bytes();
-        match create(&self.end(), bytes.clone()) {
-            Err(error) if is_outage(&error) => return Err(error),
-            // The service has no conditional writes, or the file system has no links.
-            Err(_) if self.read_end()?.is_none() => put(&self.end(), bytes)?,
-            _ => {}
-        }
-        self.read_end()?.ok_or_else(|| io::ErrorKind::NotFound.into())
+        write_once(&self.end(), &end)
+    }
+
+    /// Reads the object `OUTCOME`; `None` while no hand-over is decided.
+    pub fn read_outcome(&self) -> io::Result<Option<Outcome>> {
+        read_json(&self.outcome())
+    }
+
+    /// Decides a hand-over, unless it is decided. Returns the outcome that holds.
+    pub fn decide(&self, outcome: Outcome) -> io::Result<Outcome> {
+        write_once(&self.outcome(), &outcome)
+    }
+
+    /// Fails if this process could not [`decide`](Self::decide).
+    pub fn check_writable(&self) -> io::Result<()> {
+        put(&self.standby(), Vec::new())
     }
 
     /// Writes the marks of a page that `timeline` lacks, and then its object. `after` is the index and the time of the
@@ -88,6 +94,22 @@ impl Directory {
         items.push(item);
         Ok(items)
     }
+}
+
+/// Writes a record, unless the object exists. Returns the record that the object has.
+fn write_once<T: Serialize + DeserializeOwned>(object: &Location, record: &T) -> io::Result<T> {
+    // Some services ignore the condition of a write.
+    if let Some(earlier) = read_json::<T>(object)? {
+        return Ok(earlier);
+    }
+    let bytes = format!("{}\n", json!(record)).into_bytes();
+    match create(object, bytes.clone()) {
+        Err(error) if is_outage(&error) => return Err(error),
+        // The service has no conditional writes, or the file system has no links.
+        Err(_) if read_json::<T>(object)?.is_none() => put(object, bytes)?,
+        _ => {}
+    }
+    read_json::<T>(object)?.ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
 /// Writes an object, and fails if it exists.

@@ -4,7 +4,6 @@
 //! Invariant: no entry after that of the seal changes a key, because the next round waits until the seal is applied.
 
 use kvs_protocol::channels::{SEAL_NOTE, SEAL_REQUEST};
-use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::base::level::SEAL_LEVEL;
 use crate::node::Node;
@@ -17,9 +16,11 @@ pub(super) fn grant(node: &Node, messages: &mut [Message]) -> bool {
     request.filter(|_| is_possible(node)).map(|request| request.channel = SEAL_NOTE.to_vec()).is_some()
 }
 
-/// A cluster may return without one of its members, so only a member that has reported a lower level prevents a seal.
+/// An older member would ignore the seal, so each member must have reported its level. After a forced hand-over, the
+/// successor serves already, and a cluster that returns without one of its members must be sealed too.
 fn is_possible(node: &Node) -> bool {
-    let (ownership, metrics) = (&node.frontend.store.ownership, node.raft.metrics().borrow_watched().clone());
-    let level = Node::lowest_level(&metrics, |address| node.network.last_level(address).or(Some(SEAL_LEVEL)));
-    matches!(ownership.fence(), Fence::Open) && !ownership.wants_several() && level >= Some(SEAL_LEVEL)
+    let store = &node.frontend.store;
+    let is_forced = store.notes.archive().is_some_and(|archive| archive.handed_over.is_some());
+    let is_whole_store = matches!(store.ownership.fence(), Fence::Open) && !store.ownership.wants_several();
+    is_whole_store && (is_forced || node.group_level(SEAL_LEVEL) >= Some(SEAL_LEVEL))
 }

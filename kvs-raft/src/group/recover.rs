@@ -19,7 +19,7 @@ use crate::base::group_id::GroupId;
 use crate::base::platform;
 use crate::storage::local_state::{DIRECTORY, LocalState, Metadata};
 use crate::storage::log::RaftLog;
-use crate::storage::state::State;
+use crate::storage::state::{Position, State};
 use crate::storage::store::{CurrentStore, stores_on_disk};
 use crate::storage::types::Vote;
 
@@ -81,6 +81,7 @@ pub(crate) fn replace_metadata(data: &Path, local: &LocalState) -> io::Result<()
 }
 
 /// If the marker file exists, applies the rest of the log to the store, leaves the group, and deletes the marker.
+/// Fails for a sealed group.
 pub(crate) async fn leave_if_requested(
     directory: &Path,
     open_log: impl FnOnce() -> Result<FramedLog>,
@@ -98,6 +99,13 @@ pub(crate) async fn leave_if_requested(
         apply_rest(entries, Arc::clone(store)).await.map_err(failed)?;
         platform::sync_store(&store.get())?;
         log.close()?;
+        if let Some(seal) = Position::of(&store.get())?.and_then(|position| position.seal) {
+            return Err(failed(io::Error::other(format!(
+                "the store was handed over to {}, and a new group would accept writes beside that store; delete {}",
+                seal.to,
+                marker.display()
+            ))));
+        }
         store.local.leave_group(metadata.store, store.group()).map_err(failed)?;
         tracing::warn!("this member has left its group, with its data");
     }

@@ -30,6 +30,7 @@ impl Recover {
         let text = format!(
             "restart the server of {place}: it will leave its group and start a new group with its own data\n\
              writes that only other members have will be lost, and these members need empty data directories to join\n\
+             if the store was handed over to a standby, the server refuses to start instead\n\
              if the group still has a majority, this splits it in two; to cancel, delete {place}/raft/LEAVE before the \
              restart"
         );

@@ -176,13 +176,19 @@ impl Restore {
         if self.only.is_none() {
             in_place::require_store(data_dir)?;
         }
-        // The later steps have no access to the source.
-        let source = self.until.and(Some(&self.from)).filter(|_| self.only.is_none_or(|step| step == Step::Prepare));
+        // The later steps have no access to the source, and may have none to the archive.
+        let prepares = self.only.is_none_or(|step| step == Step::Prepare);
+        let source = self.until.and(Some(&self.from)).filter(|_| prepares);
         #[cfg_attr(not(feature = "replication"), expect(unused_variables, reason = "only a member has a log"))]
         let archive = self.archive.as_ref().or(source).map(|archive| locate(archive)).transpose()?;
         #[cfg(feature = "replication")]
         let last_writes = LastWrites::archive(data_dir, archive.as_ref());
         let in_place = InPlace::lock(data_dir)?;
+        #[cfg(feature = "replication")]
+        if let Some(seal) = last_writes.seal.as_ref().filter(|_| prepares || archive.is_some()) {
+            // A restore that fails must leave the hand-over to the standby.
+            if prepares { seal.check().map(drop) } else { seal.cancel() }?;
+        }
         #[cfg(feature = "replication")]
         last_writes.check(self.until, self.shard)?;
         match self.only {
@@ -191,7 +197,12 @@ impl Restore {
             Some(Step::Prepare) | None => {}
         }
         let beside = in_place.prepare()?;
-        let line = self.restore(&beside, data_dir).inspect_err(|_| drop(std::fs::remove_dir_all(&beside)))?;
+        let discard = |_: &ServerError| drop(std::fs::remove_dir_all(&beside));
+        let line = self.restore(&beside, data_dir).inspect_err(discard)?;
+        #[cfg(feature = "replication")]
+        if let Some(seal) = &last_writes.seal {
+            seal.cancel().inspect_err(discard)?;
+        }
         #[cfg(feature = "replication")]
         last_writes.record_in(&beside)?;
         if self.only.is_some() {

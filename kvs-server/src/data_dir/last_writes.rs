@@ -14,6 +14,7 @@ use kvs_protocol::shards::Slots;
 use kvs_protocol::termination::Refusal;
 use kvs_raft::StoppedLog;
 
+use super::seal::Seal;
 use super::small_file::failed;
 use crate::error::ServerError;
 
@@ -36,6 +37,8 @@ pub(crate) struct LastWrites {
     are_latest: bool,
     /// Whether a flush may be among them.
     has_flush: bool,
+    /// The hand-over of that data, if there was one.
+    pub(crate) seal: Option<Seal>,
 }
 
 impl LastWrites {
@@ -87,9 +90,10 @@ impl LastWrites {
 
     fn save(&mut self, data: &Path, target: Option<&Location>) -> Result<(), Box<dyn Error>> {
         let Some(log) = StoppedLog::open(data)? else { return Ok(()) };
-        self.group = Some(log.head.head.group);
+        (self.group, self.seal) = (Some(log.head.head.group), Seal::of_member(&log.head));
         let Some(target) = target else { return Ok(()) };
         let catalogue = Catalogue::read(target)?;
+        self.seal = Seal::in_archive(&log.head, target, &catalogue);
         let of_group = |group| catalogue.histories().find_map(|history| history.of_group(group));
         let Some(mut timeline) = of_group(log.head.head.group).filter(|it| !it.runs.is_empty()).cloned() else {
             let is_successor = log.head.founding.and_then(|founding| of_group(founding.replaced?)).is_some();

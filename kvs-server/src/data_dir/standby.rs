@@ -1,7 +1,8 @@
 //! Defines `Follower`, which replays an archive as it grows, until the store is handed over to this standby. It keeps no
 //! state: after a restart, a gap or a new timeline, it begins again from the newest base.
 //!
-//! Invariant: it finishes only at the entry in the `END` of the newest timeline, and only if that `END` has its name.
+//! Invariant: it finishes only at the entry in the `END` of the newest timeline, only if that `END` has its name, and
+//! only after it has decided the `OUTCOME`.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -10,7 +11,7 @@ use std::{fs, thread};
 
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
-use kvs_objects::archive::Until;
+use kvs_objects::archive::{Directory, Outcome, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::hand_over::{Following, Successor};
 use kvs_raft::Replay;
@@ -78,8 +79,11 @@ impl Follower<'_> {
             None if self.follow(replica)? => return Ok(None),
             None => format!("{} has ended, and no timeline of this store follows it", replica.log.directory.id),
             Some(to) if to != self.name => format!("the store was handed over to {to}, which has not archived it yet"),
-            // A user may have cancelled the hand-over during the download.
+            // Another timeline may have begun during the download.
             Some(_) if is_new => return Ok(None),
+            Some(_) if !take_over(&replica.log.directory)? => {
+                "a restore has cancelled the hand-over, and the restored store does not archive yet".to_owned()
+            }
             Some(_) => {
                 let Replica { replay, totals, .. } = kept.take().expect("it was inserted above");
                 replay.close()?;
@@ -98,6 +102,8 @@ impl Follower<'_> {
 
     fn begin(&self, log: Log) -> Result<Replica, ServerError> {
         self.progress.send_modify(|progress| progress.at_ms = None);
+        // Otherwise a key that may only read would fail when the store is sealed already.
+        log.directory.check_writable().map_err(failed("cannot write", &log.directory.standby().shown()))?;
         let mut files = fs::read_dir(self.scratch).into_iter().flatten();
         files.try_for_each(|file| fs::remove_file(file?.path())).map_err(failed("cannot clear", self.scratch))?;
         let (totals, base) = log.copy_base(self.scratch)?;
@@ -144,4 +150,10 @@ impl Follower<'_> {
     fn print(&self, line: &str) {
         let _ = writeln!(io::stderr(), "standby {}: {line}", self.name);
     }
+}
+
+/// Returns `false` if a restore of the sealed store was first.
+fn take_over(timeline: &Directory) -> Result<bool, ServerError> {
+    let outcome = timeline.decide(Outcome::Taken).map_err(failed("cannot write", &timeline.outcome().shown()))?;
+    Ok(outcome == Outcome::Taken)
 }

@@ -18,7 +18,7 @@ use crate::kubernetes::backups::{Reader, default_image};
 use crate::kubernetes::collect::server_status;
 use crate::kubernetes::source::Data;
 use crate::kubernetes::target::Target;
-use crate::kubernetes::{nodes, shards, source};
+use crate::kubernetes::{nodes, shards, source, standby};
 
 /// A member that only restarts has a pod on a node again within this time.
 const RESTART_LIMIT: Duration = Duration::from_secs(5);
@@ -69,6 +69,9 @@ pub(super) async fn find(
     lines.extend(
         earlier.as_ref().map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
     );
+    if standby::is_handed_over(store) {
+        lines.push("note: this cancels the hand-over, and is refused if the standby has taken over".to_owned());
+    }
     let Data { description, target, flags, shards, .. } = data;
     let plan = Plan {
         id: format!("{:08x}", time::now() & 0xffff_ffff),
@@ -135,6 +138,8 @@ async fn node_of(cluster: &Cluster, id: &StoreName, shard: &Value, member: &str)
 async fn usable_archive(cluster: &Cluster, store: &Value) -> Option<Target> {
     let found = Condition::find(store, "Archiving")?;
     let is_usable = match found.reason.as_str() {
+        // Only the archive shows whether the standby has taken over.
+        _ if standby::is_handed_over(store) => true,
         "Hibernated" | "ArchiveLate" | "NoBase" => true,
         // After a restore, the archive is halted until it has a new base. The members report that base first.
         "ArchiveHalted" => source::last_writes(cluster, store).await.is_none(),

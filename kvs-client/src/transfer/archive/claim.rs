@@ -5,11 +5,12 @@
 //! * A timeline is continued only by a log that has its last entry, or that has purged it.
 //! * A new timeline begins only if the last one has ended, was replaced by this store, or has been silent.
 //! * After a hand-over, only a restored store gets the path. Any other one would take it from the standby.
+//! * A hand-over also holds for a group that has replaced the timeline's group without cancelling it.
 
 use std::time::{Duration, Instant};
 
 use kvs_objects::archive::{
-    Begin, FOUNDING_INDEX, History, Item, Start, Timeline, TimelineId, checksum_of_entry, time,
+    Begin, Directory, FOUNDING_INDEX, History, Item, Outcome, Start, Timeline, TimelineId, checksum_of_entry, time,
 };
 use kvs_protocol::archive::{Founding, LogRequest, MAX_LAG_MS, Page};
 use kvs_protocol::hand_over::{HandOver, Successor};
@@ -90,7 +91,9 @@ impl Claim {
         let catalogue = state.list()?.continued_by(page::store(head, self.shard), parent);
         let history = catalogue.history(self.shard);
         let own = history.of_group(head.head.group);
-        if let Some(end) = own.and_then(Timeline::hand_over) {
+        if let Some((id, end)) = history.of_log(head).and_then(|it| Some((it.id, it.hand_over()?)))
+            && (own.is_some() || state.read(id, Directory::read_outcome)? != Some(Outcome::Cancelled))
+        {
             self.handed_over = Some((head.head.group, end));
             return Ok(None);
         }

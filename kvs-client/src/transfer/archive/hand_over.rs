@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use kvs_objects::Location;
 use kvs_objects::archive::time::{self, Zone};
-use kvs_objects::archive::{Catalogue, Directory, End, TimelineId, Until};
+use kvs_objects::archive::{Catalogue, Directory, End, Outcome, TimelineId, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::archive::{LogRequest, Page};
@@ -31,7 +31,8 @@ use crate::transfer::backup::job::write_termination_log;
 /// How often the command asks whether the archive has ended.
 const POLL: Duration = Duration::from_millis(250);
 const HAS_SHARDS: &str = "a store with shards can't be handed over; nothing was changed";
-const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version; upgrade all members";
+const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version, or has not reported its \
+                          version; start and upgrade all members";
 
 /// Where a forced hand-over ends an archive.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -151,11 +152,16 @@ impl Cut {
         if timeline.slots_at(u64::MAX).is_some_and(|slots| *slots != Slots::all()) {
             return Err(Error::Usage(HAS_SHARDS.to_owned()));
         }
+        let directory = Directory::new(&target, timeline.id);
+        if directory.read_outcome().map_err(|error| cannot_read(target.shown(), &error))? == Some(Outcome::Cancelled) {
+            let cause = "a restore has cancelled its hand-over; if that store is lost, restore latest into a new store";
+            return Err(refused(cause.to_owned()));
+        }
         let outdated = || refused("another timeline has begun; nothing was changed, so begin again".to_owned());
         let end = match flags.timeline.zip(timeline.runs.last()) {
             Some((id, _)) if id != timeline.id => return Err(outdated()),
-            Some((id, run)) => {
-                let end = Directory::new(&target, id).finish(End::after(*run, flags.to));
+            Some((_, run)) => {
+                let end = directory.finish(End::after(*run, flags.to));
                 Some(end.map_err(|error| cannot_write(target.shown(), &error))?)
             }
             None => timeline.end,

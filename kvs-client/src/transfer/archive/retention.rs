@@ -93,7 +93,8 @@ fn delete_whole(directory: &Directory) -> Result<(), Error> {
     for entry in directory.location.list().unwrap_or_default().iter().filter(|entry| entry.file.is_none()) {
         delete(&directory.location.join(&entry.name), std::iter::empty())?;
     }
-    delete(&directory.location, [directory.end().name(), directory.begin().name()].into_iter())
+    let records = [directory.standby(), directory.outcome(), directory.end(), directory.begin()];
+    delete(&directory.location, records.iter().map(Location::name))
 }
 
 /// Deletes the bases before the one with the entries up to `from`, and the log that only they need. Returns whether

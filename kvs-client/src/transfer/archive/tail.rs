@@ -145,11 +145,12 @@ impl Tail {
     async fn stand_down(&mut self, end: HandOver, page: &Page) -> Result<(), Error> {
         let (index, problem) = (page.head.index, self.claim.obstacle());
         let progress = Progress { index, problem, is_halted: true, handed_over: Some(end), ..Progress::default() };
-        if page.seal.is_none() {
+        // With this report, the leader grants the seal even if a member is missing.
+        let request = LogRequest { progress: Some(progress), ..LogRequest::default() };
+        if page::fetch(&mut self.members.session, request, |_| ()).await?.seal.is_none() {
             hand_over::seal(&mut self.members.session, end.to).await?;
         }
-        let request = LogRequest { progress: Some(progress), ..LogRequest::default() };
-        page::fetch(&mut self.members.session, request, |_| ()).await.map(drop)
+        Ok(())
     }
 
     /// Whether a page is worth an upload.
