@@ -326,8 +326,10 @@ pub(super) async fn archived(namespace: &Namespace, mut spec: Value) -> Result<(
     let (server, store) = (S3Server::start(namespace, "https").await?, namespace.store("orders"));
     server.create_secret(namespace).await?;
     spec["archive"] = json!({"target": {"objectStorage": server.object_storage()}, "keep": "1d"});
-    // The members keep their log in a quarter of the free space.
-    spec["storage"] = json!({"size": if spec["replicas"] == 3 { "1Gi" } else { "64Mi" }});
+    if spec["storage"].is_null() {
+        // The members keep their log in a quarter of the free space.
+        spec["storage"] = json!({"size": if spec["replicas"] == 3 { "1Gi" } else { "64Mi" }});
+    }
     store.apply(&spec.to_string()).await?;
     store.ready().await?;
     wait_until_archiving(&store).await?;

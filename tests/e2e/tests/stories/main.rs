@@ -151,7 +151,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
         Test::new("a_standby_gets_the_store_and_gives_it_back", standby::there_and_back).with_limit(PAGE_LIMIT),
         Test::new("a_standby_replaces_a_lost_store", standby::region_is_lost).with_limit(PAGE_LIMIT),
-        Test::new("a_standby_gets_a_large_store", standby::large_store).with_limit(PAGE_LIMIT),
+        Test::new("a_standby_gets_a_large_store", standby::large_store).with_limit(3 * PAGE_LIMIT),
         Test::new("the_job_of_the_documents_moves_from_redis", moving::job_follows_redis),
         Test::new("new_volumes_keep_the_mark_of_a_restore", new_volumes::keep_the_mark_of_a_restore)
             .with_limit(PAGE_LIMIT),
@@ -226,6 +226,10 @@ fn final_tests() -> Vec<Test> {
             .long(),
         Test::new("the_commands_of_the_charts_work_word_for_word", commands::of_charts).long(),
         Test::new("helm_3_upgrades_rolls_back_and_adopts_the_crds", helm::with_helm_3).long(),
+        // This test leaves the cluster with two nodes.
+        Test::new("new_volumes_replace_those_of_a_deleted_node", new_volumes::node_is_deleted)
+            .with_limit(PAGE_LIMIT)
+            .long(),
     ]
 }
 

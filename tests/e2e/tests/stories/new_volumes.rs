@@ -1,10 +1,12 @@
-//! Tests `kubectl kvs replace-volumes`. One test creates storage classes and cordons nodes, so it runs alone.
+//! Tests `kubectl kvs replace-volumes`. The tests that cordon or delete nodes run alone.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 use kube::api::ListParams;
+use kvs_e2e::cluster::{Helm, OPERATOR_NAMESPACE};
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::page::Page;
 use kvs_e2e::process::{Background, Program};
@@ -18,7 +20,7 @@ use serde_json::{Value, json};
 use crate::access::wait_for_reason;
 use crate::buckets;
 use crate::doctor::plugin;
-use crate::group::{first_with_role, members, wait_for_voters};
+use crate::group::{first_with_role, members, wait_for_voters, with_three_members};
 use crate::incidents::wait_until_degraded;
 use crate::shards::settle;
 
@@ -109,16 +111,19 @@ async fn make_mistakes(store: &Store) -> TestResult {
 async fn interrupt_each_step(store: &Store, terminal: &Terminal) -> TestResult {
     let leader = store.pods().get(&first_with_role(store, "Leader").await?).await;
     let mut leader = Some(ServerProcess::of(&leader.map_err(Failure::kubernetes("reading the leader's pod"))?)?);
+    let mut deleted_sets = 0;
     loop {
         let mut command = terminal.command("exec kubectl-kvs replace-volumes orders --yes 2>&1").start()?;
         let mut line = String::new();
         while !line.contains("deleted ") {
             line = command.next_line().await?;
             if line.starts_with("ok: ") {
+                assert_eq!(deleted_sets, 1, "the StatefulSet must return with the new template");
                 return Ok(());
             }
         }
         drop(command);
+        deleted_sets += u32::from(line.contains("deleted StatefulSet"));
         eprintln!("    killed after: {line}");
         leader.take_if(|_| line.contains("deleted Pod")).map_or(Ok(()), |leader| leader.kill())?;
     }
@@ -135,6 +140,31 @@ async fn watch_claims(store: &Store) -> TestResult {
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
+}
+
+/// A node is lost with its local volume, and its Node is deleted. The command that the store names brings the member back.
+pub(super) async fn node_is_deleted(namespace: Namespace) -> TestResult {
+    // The tests before this one uninstall the operator.
+    let cluster = namespace.cluster;
+    cluster.purge().await?;
+    Namespace::create(Rc::clone(&cluster), OPERATOR_NAMESPACE.to_owned()).await?;
+    cluster.install_operator(Helm::Four).await?;
+    let store = with_three_members(&Namespace::create(Rc::clone(&cluster), namespace.name).await?).await?;
+    let (node, claims) = (get(&store, "pod/orders-0", ".spec.nodeName").await?, get(&store, "pvc", "..uid").await?);
+    cluster.link("cut", &node).succeed().await?;
+    store.namespace.kubectl(["delete", "node", &node]).succeed().await?;
+    // Kubernetes deletes the pods of a missing Node after about a minute.
+    let advice = until("the store names the command", 2 * READY_LIMIT, async || {
+        let message = get(&store, "kvsstore/orders", ".status.conditions[?(@.type=='Degraded')].message").await?;
+        message.find("kubectl kvs replace-volumes").map(|start| message[start..].to_owned()).ok_or(NotYet(message))
+    })
+    .await?;
+    assert_eq!(get(&store, "pvc", "..uid").await?, claims, "the operator deletes no PVC");
+    store.set("later", "kept").await?;
+    Terminal::open(&store).await?.run(&format!("{advice} --yes")).await?;
+    wait_for_voters(&store, 3).await?;
+    assert_eq!([store.get("order").await?, store.get("later").await?], ["kept"; 2]);
+    Ok(())
 }
 
 /// A restored store gets a new first PVC. It is then created again, and starts without its backup.

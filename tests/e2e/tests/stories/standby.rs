@@ -1,7 +1,7 @@
 //! Runs the commands of docs/move.md. Two namespaces stand for the clusters, and share only a bucket.
 
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kvs_e2e::namespace::Namespace;
@@ -12,16 +12,19 @@ use kvs_e2e::terminal::Terminal;
 use kvs_e2e::{Failure, NotYet, until};
 use serde_json::json;
 
+use crate::access::wait_for_reason;
 use crate::doctor::plugin;
 use crate::going_back::{Application, archived, wait_until_archiving};
 use crate::incidents::wait_until_degraded;
 use crate::s3_server::S3Server;
 
 const MOVE: &str = "Move to another cluster";
+/// The time limit for a step that copies the store.
+const COPY_LIMIT: Duration = Duration::from_secs(480);
 
 /// East, west, east, west, under load.
 pub(super) async fn there_and_back(namespace: Namespace) -> TestResult {
-    let mut sites = Sites::new(&namespace, 3).await?;
+    let mut sites = Sites::new(&namespace, 3, 256).await?;
     sites.hand_over().await?;
     for _ in 0..2 {
         wait_until_archiving(&sites.to).await?;
@@ -35,23 +38,22 @@ pub(super) async fn there_and_back(namespace: Namespace) -> TestResult {
 /// Prints the pause for a store of `KVS_E2E_STANDBY_MB`, by default 100 MB.
 pub(super) async fn large_store(namespace: Namespace) -> TestResult {
     let megabytes: u32 = std::env::var("KVS_E2E_STANDBY_MB").ok().and_then(|it| it.parse().ok()).unwrap_or(100);
-    let sites = Sites { size: format!("{}Mi", 1024 + 3 * megabytes), ..Sites::new(&namespace, 3).await? };
-    let patch = json!({"spec": {"storage": {"size": sites.size}}}).to_string();
-    namespace.kubectl(["patch", "kvsstore/orders", "--type=merge", "--patch", &patch]).succeed().await?;
-    sites.from.ready().await?;
+    let sites = Sites::new(&namespace, 3, 1024 + 3 * megabytes).await?;
     let fill = "for key = 1, 500 do redis.call('SET', ARGV[1] .. '/' .. key, string.rep('x', 10000)) end";
     for part in 0..megabytes / 5 {
-        sites.from.client(["redis", "EVAL", fill, "0", &part.to_string()]).succeed().await?;
+        sites.from.client(["--timeout=60", "redis", "EVAL", fill, "0", &part.to_string()]).succeed().await?;
     }
     eprintln!("    the store has {megabytes} MB");
     sites.hand_over().await?;
+    let keys: u32 = sites.to.client(["count"]).succeed().await?.trim().parse().unwrap_or(0);
+    assert!(keys > megabytes / 5 * 500, "west has only {keys} keys");
     sites.to.namespace.delete().await
 }
 
 /// A mistyped hand-over is cancelled, and the standby loses its keys. Then east is lost, and returns after two users
-/// have forced a hand-over.
+/// have forced a hand-over. It can then be backed up, but not restored.
 pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
-    let sites = Sites::new(&namespace, 1).await?;
+    let sites = Sites::new(&namespace, 1, 256).await?;
     let Sites { from: east, to: west, .. } = &sites;
     let hand_over = |store: &Store, flags: &[&str]| plugin(store, "hand-over", &["orders"]).args(flags);
     let manifest = sites.manifest()?;
@@ -84,23 +86,40 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     wait_until_archiving(west).await?;
     force().await?;
     assert_eq!(west.get("order").await?, "kept");
-    plugin(east, "resume", &["orders", "--no-wait"]).succeed().await?;
-    let resumed = Instant::now();
-    until("east refuses writes", READY_LIMIT, async || {
-        let refusal = east.client(["set", "order", "lost"]).fail().await?.stderr;
-        if refusal.contains("READONLY") { Ok(()) } else { Err(NotYet(refusal)) }
+    returns_sealed(east).await?;
+    west.set("order", "new").await?;
+    plugin(east, "backup", &["orders"]).args(sites.bucket.flags()).limit(READY_LIMIT).succeed().await?;
+    let refusal = sites.run("Cancel a hand-over").await.expect_err("west serves").to_string();
+    assert!(refusal.contains("so both would accept writes"), "{refusal}");
+    wait_until_sealed(east).await?;
+    west.namespace.delete().await
+}
+
+/// Resumes a store, and prints how long its server and its archiver have run until the seal.
+async fn returns_sealed(store: &Store) -> TestResult {
+    plugin(store, "resume", &["orders", "--no-wait"]).succeed().await?;
+    let sealed_at = wait_until_sealed(store).await?;
+    let starts = store.namespace.kubectl(["get", "pods", "--output=jsonpath={..running.startedAt}"]).succeed().await?;
+    let start = starts.split_whitespace().filter_map(|time| time.parse().ok()).max().expect("the server runs");
+    eprintln!("    east refused writes {} ms after its pods had started", sealed_at.duration_since(start).as_millis());
+    Ok(())
+}
+
+/// Waits until a store refuses writes, and reports that. Returns the time of the first refusal.
+async fn wait_until_sealed(store: &Store) -> Result<Timestamp, Failure> {
+    let refused_at = until("the store refuses writes", READY_LIMIT, async || {
+        let refusal = store.client(["set", "order", "lost"]).fail().await?.stderr;
+        if refusal.contains("READONLY") { Ok(Timestamp::now()) } else { Err(NotYet(refusal)) }
     })
     .await?;
-    eprintln!("    east refused writes {:.1?} after it was told to start", resumed.elapsed());
-    wait_until_degraded(east, "HandedOver").await?;
-    west.set("order", "new").await?;
-    west.namespace.delete().await
+    wait_until_degraded(store, "HandedOver").await?;
+    wait_for_reason(store, "Available", "HandedOver").await.map(|_| refused_at)
 }
 
 /// Waits until a standby keeps up, and has the entries up to a time.
 async fn wait_until_following(store: &Store, time: Timestamp) -> TestResult {
     let time = &format!("{time:.0}")[..];
-    until("the standby keeps up", 2 * READY_LIMIT, async || {
+    until("the standby keeps up", COPY_LIMIT, async || {
         let read = store.read().await?;
         let (ready, until) = (condition(&read, "Ready"), &read.data["status"]["followedUntil"]);
         if ready["reason"] == "Standby" && until.as_str() >= Some(time) {
@@ -124,11 +143,12 @@ struct Sites {
 }
 
 impl Sites {
-    async fn new(east: &Namespace, replicas: u8) -> Result<Self, Failure> {
-        let (bucket, from) = archived(east, json!({"replicas": replicas})).await?;
+    async fn new(east: &Namespace, replicas: u8, mebibytes: u32) -> Result<Self, Failure> {
+        let size = format!("{mebibytes}Mi");
+        let (bucket, from) = archived(east, json!({"replicas": replicas, "storage": {"size": size}})).await?;
         let west = Namespace::unique(Rc::clone(&east.cluster), "west").await?;
         bucket.create_secret(&west).await?;
-        Ok(Self { bucket, from, to: west.store("orders"), name: "west", replicas, size: "256Mi".to_owned() })
+        Ok(Self { bucket, from, to: west.store("orders"), name: "west", replicas, size })
     }
 
     fn reversed(self) -> Self {
@@ -153,7 +173,7 @@ impl Sites {
             .replace("--context east", &format!("--namespace {}", self.from.namespace.name))
             .replace("--context west", &format!("--namespace {}", self.to.namespace.name))
             .replace("--to west", &format!("--to {}", self.name));
-        Terminal::open(&self.from).await?.run(&lines).await
+        Terminal::open(&self.from).await?.command(&lines).limit(COPY_LIMIT).succeed().await
     }
 
     /// Creates the standby, and hands over while an application writes to both stores.
@@ -175,6 +195,6 @@ impl Sites {
         assert_eq!(application.ask("missing").await?, 0);
         // The pause is negative, and fails here, if both stores have accepted writes.
         eprintln!("    to {}: writes paused for {} ms", self.name, application.ask("pause").await?);
-        wait_until_degraded(&self.from, "HandedOver").await.map(drop)
+        wait_until_sealed(&self.from).await.map(drop)
     }
 }
