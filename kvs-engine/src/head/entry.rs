@@ -203,8 +203,11 @@ impl<'a> Parser<'a> {
 /// Appends a decimal number, without the cost of `std::fmt`.
 #[inline]
 pub(crate) fn write_number(number: u64, text: &mut Vec<u8>) {
-    match u8::try_from(number) {
-        Ok(digit @ 0..10) => text.push(b'0' + digit),
+    let digit = |unit: u64| b'0' + (number / unit % 10) as u8;
+    match number {
+        0..10 => text.push(digit(1)),
+        10..100 => text.extend_from_slice(&[digit(10), digit(1)]),
+        100..1000 => text.extend_from_slice(&[digit(100), digit(10), digit(1)]),
         _ => text.extend_from_slice(digits_of(number, &mut [0; _])),
     }
 }

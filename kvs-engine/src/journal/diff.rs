@@ -1,6 +1,7 @@
 //! Finds the patches that turn one version of a node into the next.
 //!
-//! Invariant: a patch never changes which pages a node owns. So the sweep can free a tree by its images alone.
+//! Invariant: a patch never changes which pages a node owns. So the sweep can free a tree by its images alone. A
+//! branch owns only its children, so its patches replace one entry each.
 
 use std::ops::Range;
 
@@ -12,25 +13,43 @@ const MAX_DISTANCE: usize = 8;
 
 /// Appends the patches from `old` to `new`; none if they are equal. Returns `false` if `new` needs an image.
 pub(crate) fn diff(old: &Node, new: &Node, patches: &mut Vec<u8>) -> bool {
+    if old.height() != new.height() || !old.is_leaf() && old.len() != new.len() {
+        return false;
+    }
     let (mut from, mut to) = (0, 0);
-    while old.height() == new.height() {
-        let equal_bytes = common_start(old.text_from(from), new.text_from(to));
-        let equal = old.entries_before(old.offset(from) + equal_bytes) - from;
+    loop {
+        let difference = old.offset(from) + common_start(old.text_from(from), new.text_from(to));
+        let equal = old.entries_before(difference) - from;
         (from, to) = (from + equal, to + equal);
-        if (from, to) == (old.len(), new.len()) {
-            return true;
+        // Most nodes have one edit, and then the numbers of their entries tell its size.
+        let (mut removed, mut added) = match (old.len() - from, new.len() - to) {
+            (0, 0) => return true,
+            (left, right) if left == right => (from..from + 1, to..to + 1),
+            (left, right) => (from..from + left.saturating_sub(right), to..to + right.saturating_sub(left)),
+        };
+        let is_last = old.text_from(removed.end) == new.text_from(added.end);
+        if !is_last && old.is_leaf() {
+            (removed, added) = until_equal(old, from, new, to);
         }
-        let (removed, added) = until_equal(old, from, new, to);
-        if !own_same_pages(old, removed.clone(), new, added.clone()) {
+        let (old_text, new_text) = (old.text(removed.clone()), new.text(added.clone()));
+        // Most entries have no long item, and need no parsing.
+        let may_own = |text: &[u8]| !text.is_empty() && memchr::memchr(b'@', text).is_some();
+        let own_same_pages = match old.is_leaf() {
+            true => {
+                !may_own(old_text) && !may_own(new_text)
+                    || pages_of(old, removed.clone()) == pages_of(new, added.clone())
+            }
+            false => old.child(from).page == new.child(to).page,
+        };
+        if !own_same_pages {
             return false;
         }
-        write_difference(old.text(removed.clone()), new.text(added.clone()), new.offset(to), patches);
-        (from, to) = (removed.end, added.end);
-        if old.text_from(from) == new.text_from(to) {
+        write_difference(old_text, new_text, difference - old.offset(from), new.offset(to), patches);
+        if is_last {
             return true;
         }
+        (from, to) = (removed.end, added.end);
     }
-    false
 }
 
 /// The fewest entries of both nodes after which the next ones are equal.
@@ -46,21 +65,19 @@ fn until_equal(old: &Node, from: usize, new: &Node, to: usize) -> (Range<usize>,
     (from..old.len(), to..new.len())
 }
 
-fn own_same_pages(old: &Node, removed: Range<usize>, new: &Node, added: Range<usize>) -> bool {
-    // Most entries have no long item, and need no parsing.
-    if [old.text(removed.clone()), new.text(added.clone())].iter().any(|text| memchr::memchr(b'@', text).is_some()) {
-        let old_pages = removed.flat_map(|index| old.entry(index).owned_pages());
-        return old_pages.eq(added.flat_map(|index| new.entry(index).owned_pages()));
-    }
-    old.is_leaf() || removed.map(|index| old.child(index).page).eq(added.map(|index| new.child(index).page))
+fn pages_of(leaf: &Node, indexes: Range<usize>) -> Vec<u64> {
+    indexes.flat_map(|index| leaf.entry(index).item_pages()).collect()
 }
 
 /// Leaves out the equal bytes at both ends. It cuts no character of UTF-8, so that the record stays text.
-fn write_difference(old: &[u8], new: &[u8], offset: usize, patches: &mut Vec<u8>) {
+fn write_difference(old: &[u8], new: &[u8], equal_start: usize, offset: usize, patches: &mut Vec<u8>) {
+    if old.is_empty() || new.is_empty() {
+        return write_patch(offset, old.len(), new, patches);
+    }
     let may_cut = |at: usize| new.get(at).is_none_or(|byte| byte & 0xc0 != 0x80);
-    let start = (0..=common_start(old, new)).rfind(|at| may_cut(*at)).unwrap_or(0);
+    let start = (0..equal_start + 1).rfind(|at| may_cut(*at)).unwrap_or(0);
     let equal = old[start..].iter().rev().zip(new[start..].iter().rev()).take_while(|(one, other)| one == other);
-    let kept = (0..=equal.count()).rfind(|kept| may_cut(new.len() - kept)).unwrap_or(0);
+    let kept = (0..equal.count() + 1).rfind(|kept| may_cut(new.len() - kept)).unwrap_or(0);
     write_patch(offset + start, old.len() - start - kept, &new[start..new.len() - kept], patches);
 }
 
@@ -92,6 +109,8 @@ mod tests {
         assert_eq!(patches_of("0[2:é;]", "0[2:è;]").unwrap(), ",2,2,2:è");
         assert_eq!(patches_of("0[1:a;]", "0[1:a;]").unwrap(), "");
         assert_eq!(patches_of("1[10/1;]", "1[10/1;1/2;]"), None);
+        assert_eq!(patches_of("1[10/1;20/2;]", "1[11/1;20/12;]"), None);
+        assert_eq!(patches_of("0[1:a;1:b;1:c;]", "0[1:b;1:c;1:d;]").unwrap(), ",0,4,0:,8,0,4:1:d;");
         assert_eq!(patches_of("0[1:a;600@1;]", "0[1:a;]"), None);
     }
 
