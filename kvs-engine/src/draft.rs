@@ -304,7 +304,7 @@ impl<'a> Draft<'a> {
 
     /// The node in a page; `None` if the page is missing. The trash has only images.
     pub(crate) fn node(&mut self, id: u128, page: u64, is_trash: bool) -> Result<Option<Arc<Node>>> {
-        deadline::check()?;
+        deadline::step()?;
         let parse = |image: Held| parse_page(&image.value, id, page).map(Arc::new);
         match self.changes.node(id, page) {
             Some(changed) => Ok(changed.clone()),

@@ -95,6 +95,7 @@ impl Trees {
         }
         let chain = cached.journal().chain(page).cloned();
         drop(cached);
+        crate::deadline::check()?;
         let Some(mut text) = source.read(&page_key(id, page), true)?.map(|held| held.value) else { return Ok(None) };
         if chain.is_some_and(|chain| chain.apply(&mut text).is_none()) {
             return Err(damaged(id, &format!("page {page} does not match its patches")).into());
