@@ -126,15 +126,19 @@ impl<'a> Text<'a> {
     }
 }
 
-/// Decodes a string in which only quotation marks and backslashes are escaped, as in a value that is JSON itself. This
-/// needs no copy with quotes for serde_json. Returns `false` for any other string.
+/// Decodes a string that has only the escapes of a value that is JSON itself, or of a hidden key. This needs no copy
+/// with quotes for serde_json. Returns `false` for any other string.
 fn unescape(raw: &[u8], bytes: &mut Vec<u8>) -> bool {
     bytes.reserve(raw.len());
     let mut rest = raw;
     while let Some(place) = memchr::memchr2(b'"', b'\\', rest) {
-        let (plain, [b'\\', escaped @ (b'"' | b'\\'), behind @ ..]) = rest.split_at(place) else { return false };
-        bytes.extend_from_slice(plain);
-        bytes.push(*escaped);
+        let (escaped, behind) = match &rest[place..] {
+            [b'\\', escaped @ (b'"' | b'\\'), behind @ ..] => (*escaped, behind),
+            [b'\\', b'u', b'0', b'0', b'0', b'0', behind @ ..] => (0, behind),
+            _ => return false,
+        };
+        bytes.extend_from_slice(&rest[..place]);
+        bytes.push(escaped);
         rest = behind;
     }
     bytes.extend_from_slice(rest);

@@ -161,13 +161,15 @@ proptest! {
 }
 
 #[test]
-fn strings_are_written_as_serde_json_writes_them() {
+fn strings_are_written_as_serde_json_writes_them_and_read_back() {
     for character in ('\0'..='\u{ff}').chain(['\u{2028}', '\u{1f600}']) {
         let at_each_place = (0..40).map(|place| format!("{}{character}{}", "a".repeat(place), "b".repeat(39 - place)));
         for text in at_each_place.chain([String::new(), character.to_string(), format!("\"a\\\\{character}b\"")]) {
             let mut written = Vec::new();
             append_field(&mut written, "key", text.as_bytes());
             assert_eq!(written, format!("\"key\":{}", serde_json::json!(text)).into_bytes(), "{text:?}");
+            let (read, rest) = Text::first(&written[r#""key":""#.len()..], false).unwrap();
+            assert_eq!((&*read.to_bytes().unwrap(), rest.len()), (text.as_bytes(), 0), "{text:?}");
         }
     }
 }
