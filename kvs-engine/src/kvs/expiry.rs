@@ -211,7 +211,7 @@ mod tests {
     use super::*;
     use crate::storage::MemoryStorage;
     use crate::sync::atomic::AtomicU64;
-    use crate::{Clock, KvStore, KvsEngine as _, Options};
+    use crate::{Clock, Held, KvStore, KvsEngine as _, Limits, Options, Step};
 
     const KEYS: u64 = 300;
 
@@ -263,6 +263,22 @@ mod tests {
         let least = KEYS / 2 + 1 + 19 / EXPIRED_SHARE as u64;
         assert!(store.core().remover.segments_to_search(least - 1).is_empty());
         assert!(!store.core().remover.segments_to_search(least).is_empty());
+    }
+
+    #[test]
+    fn one_search_covers_the_records_that_a_member_has_not_written_yet() {
+        let store = open(&MemoryStorage::new(), &Arc::new(AtomicU64::new(0)));
+        let (remover, expires_at) = (&store.core().remover, 10 * RETRY_MS);
+        let put = Step::Put(b"key".into(), Held::new(Vec::new(), Some(expires_at)));
+        // Only this thread searches. If the idle log begins to write the record by itself, the search may miss it.
+        let _running = store.core().background.begin_job();
+        let next_search = |_| {
+            store.flush().unwrap();
+            store.apply_steps(vec![put.clone()], 0, Limits::default()).unwrap();
+            let segments = remover.segments_to_search(expires_at);
+            segments.iter().map(|segment| remover.remove_expired_of(segment, 0).unwrap()).min()
+        };
+        assert!((0..10).map(next_search).any(|at| at == Some(expires_at)));
     }
 
     #[test]

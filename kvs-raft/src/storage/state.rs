@@ -354,7 +354,7 @@ impl RaftStateMachine<Types> for State {
 
 #[cfg(test)]
 mod tests {
-    use kvs_engine::{Action, Expected, Expiry, Options};
+    use kvs_engine::{Action, Expected, Expiry, Options, SyncPolicy};
 
     use super::*;
     use crate::storage::local_state::LocalState;
@@ -370,8 +370,8 @@ mod tests {
 
     fn open(directory: &std::path::Path) -> State {
         let local = Arc::new(LocalState::new(directory.to_owned(), None));
-        let ownership = Arc::default();
-        let store = CurrentStore::open(directory, directory, Options::default(), local, ownership).unwrap();
+        let (options, ownership) = (Options { sync: SyncPolicy::Os, ..Options::default() }, Arc::default());
+        let store = CurrentStore::open(directory, directory, options, local, ownership).unwrap();
         State::open(Arc::new(store), Arc::default()).unwrap()
     }
 
@@ -386,6 +386,26 @@ mod tests {
             assert_eq!(shown, Some(true));
             store.backup(copy.path(), &[]).unwrap();
             assert_eq!(Position::of(&KvStore::open(copy.path()).unwrap()).unwrap().unwrap().index, 7);
+        });
+    }
+
+    /// An idle store also writes its buffer by itself, but only once a second, which would take twice the time limit.
+    #[test]
+    fn a_timer_makes_the_store_write_each_applied_entry() {
+        platform::simulate(0, async {
+            let (data, began) = (tempfile::tempdir().unwrap(), std::time::Instant::now());
+            let mut state = open(data.path());
+            for index in 0..240 {
+                let entry = Entry { log_id: id(index), payload: EntryPayload::Blank };
+                state.apply(futures::stream::iter([Ok((entry, None))])).await.unwrap();
+                sleep(2 * WRITE_DELAY).await;
+                let mut written = None;
+                while written != Some(true) {
+                    assert!(began.elapsed() < Duration::from_mins(2), "entry {index} is not written");
+                    std::thread::sleep(Duration::from_micros(100));
+                    state.store.get().show_values(&[POSITION_KEY], &mut |it| written.replace(it.is_some()).is_some());
+                }
+            }
         });
     }
 
