@@ -3,8 +3,9 @@
 //! Invariant: after a limit is exceeded, every check fails. Luau checks at each call, return, loop iteration and step
 //! of a pattern, so `pcall` can't keep the script alive.
 
+use std::cell::Cell;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use mlua::Lua;
@@ -21,6 +22,17 @@ pub(super) const MAX_RESULTS: usize = 8000;
 const STEPS_PER_CHECK: u32 = 16;
 /// Lua values from this many bytes of input take at most a few MiB.
 pub(super) const MAX_SMALL_BYTES: usize = 16 * 1024;
+
+thread_local! {
+    /// The steps that the running script may take before its next check. It stays 0 after a limit is exceeded.
+    static FREE_STEPS: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Counts a short step of the running script, and returns whether it needs a [check](Guard::check).
+#[inline]
+pub(super) fn is_check_due() -> bool {
+    FREE_STEPS.replace(FREE_STEPS.get().saturating_sub(1)) == 0
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Limit {
@@ -39,14 +51,12 @@ pub(super) struct Guard {
     created: Instant,
     /// Nanoseconds after `created`.
     deadline_ns: AtomicU64,
-    steps: AtomicU32,
     exceeded: OnceLock<Failure>,
 }
 
 impl Guard {
     pub(super) fn new(time_limit: Duration) -> Self {
-        let (deadline_ns, steps) = (AtomicU64::new(u64::MAX), AtomicU32::new(0));
-        Self { time_limit, created: Instant::now(), deadline_ns, steps, exceeded: OnceLock::new() }
+        Self { time_limit, created: Instant::now(), deadline_ns: AtomicU64::new(u64::MAX), exceeded: OnceLock::new() }
     }
 
     /// Starts the time of a script.
@@ -63,14 +73,13 @@ impl Guard {
         {
             return Err(self.exceed(Limit::Time));
         }
+        FREE_STEPS.set(STEPS_PER_CHECK - 1);
         Ok(())
     }
 
     /// Like [`check`](Self::check), for a short step. It may notice the end of the time a few steps later.
     pub(super) fn step(&self) -> mlua::Result<()> {
-        let steps = self.steps.load(Relaxed).wrapping_add(1);
-        self.steps.store(steps, Relaxed);
-        if steps.is_multiple_of(STEPS_PER_CHECK) || self.exceeded.get().is_some() { self.check() } else { Ok(()) }
+        if is_check_due() { self.check() } else { Ok(()) }
     }
 
     /// Fails if the script may not hold `bytes` outside of the Lua heap.
@@ -93,6 +102,7 @@ impl Guard {
     /// Records `failure` unless the script has failed before, and returns an error that unwinds the script.
     pub(super) fn abort(&self, failure: Failure) -> mlua::Error {
         self.exceeded.get_or_init(|| failure);
+        FREE_STEPS.set(0);
         mlua::Error::runtime("the script exceeded a limit")
     }
 

@@ -13,9 +13,11 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::ptr::NonNull;
+use std::sync::{Arc, OnceLock};
 
-use mlua::{Error, Function, Lua, MultiValue, Result, ffi, lua_State};
+use mlua::{Error, Function, Lua, MultiValue, Result, VmState, ffi, lua_State};
 
+use super::limits::{Guard, is_check_due};
 use crate::value::Value;
 
 /// Builds values on the stack of a Lua thread.
@@ -98,6 +100,27 @@ impl Stack {
         self.pushed -= usize::from(count);
         Ok(self.state)
     }
+}
+
+/// Makes each call, return and loop iteration a [step](Guard::step). mlua's handler takes longer than most steps, so it
+/// runs only for those that need a check.
+pub(super) fn set_interrupt(lua: &Lua, guard: Arc<Guard>) -> Result<()> {
+    /// mlua has one handler for all states.
+    static HANDLER: OnceLock<Option<unsafe extern "C-unwind" fn(*mut lua_State, c_int)>> = OnceLock::new();
+
+    unsafe extern "C-unwind" fn interrupt(state: *mut lua_State, collector_phase: c_int) {
+        if collector_phase < 0
+            && is_check_due()
+            && let Some(Some(handler)) = HANDLER.get()
+        {
+            // SAFETY: mlua has installed this handler for the state, and it gets Luau's arguments.
+            unsafe { handler(state, collector_phase) }
+        }
+    }
+
+    lua.set_interrupt(move |_| guard.check().map(|()| VmState::Continue));
+    // SAFETY: the callbacks live as long as the state, and Luau allows a change of `interrupt` at any time.
+    unsafe { lua.exec_raw((), |state| _ = HANDLER.set((*ffi::lua_callbacks(state)).interrupt.replace(interrupt))) }
 }
 
 /// An argument of `redis.call`.

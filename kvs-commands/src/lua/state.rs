@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_protocol::ErrorCode;
-use mlua::{Error, Function, Lua, LuaOptions, MultiValue, StdLib, Table, Value as LuaValue, VmState};
+use mlua::{Error, Function, Lua, LuaOptions, MultiValue, StdLib, Table, Value as LuaValue};
 
 use super::commands::Commands;
 use super::errors::{self, Failures};
@@ -65,8 +65,7 @@ impl State {
         let runner = lua.load(include_str!("prelude.lua")).set_name("=prelude").call(native)?;
         // The globals are frozen, so Luau may resolve them when it loads a script, and call built-in functions directly.
         lua.globals().set_safeenv(true);
-        let watched = Arc::clone(&guard);
-        lua.set_interrupt(move |_| watched.step().map(|()| VmState::Continue));
+        stack::set_interrupt(&lua, Arc::clone(&guard))?;
         Ok(Self { globals: lua.globals(), lua, guard, runner, functions: HashMap::new() })
     }
 
