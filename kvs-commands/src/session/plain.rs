@@ -50,10 +50,13 @@ impl<'a> Plain<'a> {
 
 /// The verb for GET, INCR, or SET without options. With `has_own_clock`, also for SETEX, and for SET with EX or PX.
 #[inline]
-pub(super) fn verb_of(words: Words, database: u8, has_own_clock: bool) -> Option<Verb> {
+pub(super) fn verb_of(mut words: Words, database: u8, has_own_clock: bool) -> Option<Verb> {
     let mut slots = [&[][..]; MAX_WORDS];
     let slots = slots.get_mut(..words.left())?;
-    slots.iter_mut().zip(words).for_each(|(slot, word)| *slot = word);
+    let (name, arguments) = slots.split_first_mut()?;
+    // Other commands are not worth parsing twice.
+    *name = words.next().filter(|name| matches!(name, [b'g' | b'G' | b'i' | b'I' | b's' | b'S', ..]))?;
+    arguments.iter_mut().zip(words).for_each(|(slot, word)| *slot = word);
     let stored = |key| stored_key(database, key).into_owned();
     let (key, action) = match Plain::of(slots)? {
         Plain::Get(key) => return Some(Verb::Get { key: stored(key) }),

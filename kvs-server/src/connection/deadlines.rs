@@ -29,6 +29,8 @@ const TRIM_AFTER: Duration = Duration::from_secs(1);
 pub(super) struct Deadlines {
     client: Arc<Client>,
     timer: Pin<Box<Sleep>>,
+    /// Whether the timer has been polled since its last reset, and so wakes the task of the connection.
+    is_armed: bool,
     /// When the client last sent or read something.
     last_progress: Instant,
     /// The time by which the client must authenticate; `None` while it is authenticated.
@@ -38,7 +40,7 @@ pub(super) struct Deadlines {
 impl Deadlines {
     pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         let timer = Box::pin(tokio::time::sleep_until((now + client.limits.idle_time()).into()));
-        Self { client, timer, last_progress: now, authenticate_by: None }
+        Self { client, timer, is_armed: false, last_progress: now, authenticate_by: None }
     }
 
     /// Records that the client has sent or read something.
@@ -88,8 +90,13 @@ impl Deadlines {
             && earliest < self.timer.deadline().into_std()
         {
             self.timer.as_mut().reset(earliest.into());
+            self.is_armed = false;
         }
-        self.timer.as_mut().poll(context)
+        if std::mem::replace(&mut self.is_armed, true) && !self.timer.is_elapsed() {
+            return Poll::Pending;
+        }
+        // A task that has used up its budget would otherwise leave no waker.
+        Pin::new(&mut tokio::task::unconstrained(self.timer.as_mut())).poll(context)
     }
 
     /// The deadline for the client's next action, and the close reason that applies if the client misses the deadline.
@@ -127,6 +134,7 @@ impl Deadlines {
     ) -> Option<CloseReason> {
         let (deadline, reason) = self.next(intake, buffers);
         self.timer.as_mut().reset(deadline.max(now + IN_FLIGHT_RETRY).into());
+        self.is_armed = false;
         let client = &*self.client;
         if let Some(since) = intake.starved_since() {
             if now.duration_since(since) > if buffers.is_resp() { RESP_MEMORY_DEADLINE } else { IN_FLIGHT_DEADLINE } {

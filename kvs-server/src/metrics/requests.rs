@@ -38,6 +38,18 @@ struct OperationMetrics {
     duration: Histogram,
 }
 
+impl OperationMetrics {
+    /// Several durations are added up first, to avoid contention on the histogram that all threads share.
+    fn observe(&self, durations: impl ExactSizeIterator<Item = Duration>) {
+        if durations.len() == 1 {
+            return durations.for_each(|took| self.duration.observe(took.as_secs_f64()));
+        }
+        let sums = self.duration.local();
+        durations.for_each(|took| sums.observe(took.as_secs_f64()));
+        sums.flush();
+    }
+}
+
 /// How many values were found, and how many were missing.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reads {
@@ -133,11 +145,7 @@ impl RequestMetrics {
     pub(crate) fn gets_completed(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
         let count = took.len() as u64;
         let metrics = &self.operations[Label::Get as usize];
-        // The durations are added up in a local histogram first, to avoid contention on the histogram that all threads
-        // share.
-        let durations = metrics.duration.local();
-        took.for_each(|took| durations.observe(took.as_secs_f64()));
-        durations.flush();
+        metrics.observe(took);
         metrics.outcomes[Outcome::Ok as usize].inc_by(count);
         self.read(Reads { hits, misses: count - hits });
     }
@@ -145,13 +153,7 @@ impl RequestMetrics {
     /// Records a completed request that counts `times`, with its error code if it failed.
     pub(crate) fn ended(&self, operation: Label, times: u32, error: Option<ErrorCode>, took: Duration) {
         let metrics = &self.operations[operation as usize];
-        if times == 1 {
-            metrics.duration.observe(took.as_secs_f64());
-        } else {
-            let (durations, seconds) = (metrics.duration.local(), took.as_secs_f64());
-            (0..times).for_each(|_| durations.observe(seconds));
-            durations.flush();
-        }
+        metrics.observe((0..times).map(|_| took));
         metrics.outcomes[Outcome::of(error) as usize].inc_by(times.into());
         // Only `ErrorCode::Other` has no counter, and the server never sends it.
         if let Some(errors) = error.and_then(|code| self.errors.get(code as usize)) {
