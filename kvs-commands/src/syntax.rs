@@ -108,8 +108,8 @@ mod tests {
     #[test]
     fn the_arguments_of_every_row_agree_with_its_arity() {
         let rows = crate::rows().flat_map(|row| row.subcommands.iter().chain([row]));
-        // These two have the arity of Redis, and no use for further arguments.
-        for row in rows.filter(|row| row.subcommands.is_empty() && !["quit", "xsetid"].contains(&row.name)) {
+        // QUIT has the arity of Redis, and no use for further arguments.
+        for row in rows.filter(|row| row.subcommands.is_empty() && row.name != "quit") {
             let mut syntax = row.syntax;
             let (least, has_more) = words(&Argument::of(Kind::Sequence(sequence(&mut syntax))));
             assert_eq!(syntax, "", "{} has an unmatched bracket", row.name);

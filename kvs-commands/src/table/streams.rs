@@ -24,7 +24,8 @@ pub(super) const ROWS: &[Row] = &[
     row("xtrim key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]", -4, REMOVE, ONE_KEY, xtrim,
         "Removes the oldest entries."),
     row("xdel key id...", -3, FINISH, ONE_KEY, xdel, "Removes entries; returns how many existed."),
-    row("xsetid key id", -3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
+    row("xsetid key id [ENTRIESADDED count] [MAXDELETEDID deleted-id]", -3, WRITE, ONE_KEY, xsetid,
+        "Sets the id above which the next entry must be."),
     row("xlen key", 2, READ, ONE_KEY, xlen, "Returns the number of entries."),
     row("xrange key first last [COUNT count]", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false),
         "Returns the entries between ids."),
@@ -185,16 +186,34 @@ fn xdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
     report_removed(draft, "xdel", &key, removed)
 }
 
-/// `XSETID key id`.
+/// `XSETID key id [ENTRIESADDED count] [MAXDELETEDID deleted-id]`. A stream has no record of removed entries, so the
+/// options are only checked.
 fn xsetid(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (key, id) = (args.key(), parse_id(args.word(), 0)?);
-    args.end()?;
+    let too_low =
+        |what, bound| Failure::invalid(format_args!("The {what} specified in XSETID is smaller than the {bound}"));
+    let mut added = u64::MAX;
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "entriesadded" => {
+                added = args.integer()?.try_into().map_err(|_| Failure::invalid("entries_added must be positive"))?
+            }
+            "maxdeletedid" if parse_id(args.value()?, 0)? > id => {
+                return Err(too_low("ID", "provided max_deleted_entry_id"));
+            }
+            "maxdeletedid" => {}
+            _ => return Err(Failure::syntax()),
+        }
+    }
     let mut stream = draft.stream(&key)?;
     if !stream.exists() {
         return Err(Failure::no_such_key());
     }
     if stream.count_below(id, true)? < stream.len() {
-        return Err(Failure::invalid("The ID specified in XSETID is smaller than the target stream top item"));
+        return Err(too_low("ID", "target stream top item"));
+    }
+    if added < stream.len() {
+        return Err(too_low("entries_added", "target stream length"));
     }
     stream.set_last_id(id)?;
     draft.notify(b't', "xsetid", key.stored()).map(|()| OK)

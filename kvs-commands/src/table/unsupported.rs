@@ -37,7 +37,7 @@ const SUBCOMMANDS: &[Advice] = &[
     ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),
     ("config set,config rewrite", "Change the server's configuration file; it reloads limits and the log level."),
     ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
-    ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
+    ("object freq,object idletime,object refcount", "The server does not record the use of keys."),
     ("script debug", "Return values from the script, or write them with redis.log."),
 ];
 
