@@ -63,8 +63,8 @@ impl Claim {
         }
         self.watch.as_ref().map(|Watch { id, silence, .. }| {
             format!(
-                "the path belongs to another store, which writes {id}, so nothing is archived; give this store a path of \
-                 its own, or stop the other one, and this one takes over after {:.0} s",
+                "the path belongs to another store, which writes {id}, so nothing is archived; if that store is lost or \
+                 stopped, this one takes over after {:.0} s; otherwise give this store a path of its own",
                 silence.as_secs_f64().ceil()
             )
         })
