@@ -52,7 +52,7 @@ pub fn metrics() -> String {
     let mut text = String::from(
         "# Metrics\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
          Look up the Prometheus metrics of server and operator. Start with [the five to watch](production.md#monitoring), the \
-         [dashboards](dashboards.md)\nand the [alerts](troubleshooting.md), whose rules are in deploy/monitoring/rules.\n\n\
+         [dashboards](dashboards.md)\nand the [alerts](runbooks.md), whose rules are in deploy/monitoring/rules.\n\n\
          * Both programs export `/metrics` on their admin ports (`--admin-addr`; port 9090 in a pod).\n\
          * All values are in base units, and each label has a fixed set of values.\n\
          * A server has at most 700 series, and a member of a replicated store at most 750.\n\
