@@ -435,7 +435,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: until must be latest, before-flush, or a date and a time with its zone, such as 2026-03-01T14:02:00Z
-                      rule: self.matches('^(latest|before-flush|(before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')
+                      rule: self.matches('^(latest|before-flush|(latest@|before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')
                 type: object
                 x-kubernetes-validations:
                 - message: bootstrap must have either backupRef or persistentVolumeClaim or objectStorage

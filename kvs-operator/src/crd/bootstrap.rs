@@ -54,7 +54,7 @@ pub struct Bootstrap {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 60))]
     #[x_kube(validation = Rule::new(
-        "self.matches('^(latest|before-flush|(before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')"
+        "self.matches('^(latest|before-flush|(latest@|before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')"
     ).message("until must be latest, before-flush, or a date and a time with its zone, such as 2026-03-01T14:02:00Z"))]
     pub until: Option<String>,
 

@@ -138,6 +138,9 @@
 - title: the store of a backup without newest
   spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday}, fromStore: prod/orders}}
   reject: bootstrap.fromStore needs bootstrap.newest
+- title: the point that a refused restore recommends
+  spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders}, until: "latest@2026-03-01T14:02:00.123Z"}}
+  accept: true
 - {title: a token without a mode, spec: {auth: {tokenSecretRef: {name: t, key: token}}}, reject: mode, by: schema}
 - {title: a certificate without a mode, spec: {tls: {secretName: s}}, reject: mode, by: schema}
 - {title: an unknown authentication mode, spec: {auth: {mode: Password}}, reject: mode, by: schema}
