@@ -235,6 +235,29 @@ fn a_store_that_is_recovered_after_a_forced_hand_over_is_sealed() {
 }
 
 #[test]
+fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
+    let scene = Scene::new(None);
+    let lost = scene.member("lost");
+    drop((archive(&scene, &lost), lost));
+    scene.succeed("kvs-server restore --from TARGET --until latest --data-dir east");
+    let east = scene.member("east");
+    // With this interval, the archiver waits for 72 s.
+    let archiver = scene.start_archiver(east.addr, "--interval 2s");
+    until("east waits", || progress(east.addr)?.problem.filter(|it| it.contains("takes over after")));
+    force(&scene);
+    is_sealed(&east);
+    east.run(["hand-over", "--to", "west"]).assert_fails_naming(7, &["was forced"]);
+
+    drop(archiver);
+    let _archiver = scene.start_archiver(east.addr, "--interval 50ms");
+    Standby::start(&scene, "west", "west").finishes();
+    let west = scene.member("west");
+    west.succeed("set later write");
+    drop(archive(&scene, &west));
+    assert_eq!(scene.restored("latest"), content(&west));
+}
+
+#[test]
 fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
     let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
     let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");

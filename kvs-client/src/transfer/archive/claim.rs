@@ -5,7 +5,8 @@
 //! * A timeline is continued only by a log that has its last entry, or that has purged it.
 //! * A new timeline begins only if the last one has ended, was replaced by this store, or has been silent.
 //! * After a hand-over, only a restored store gets the path. Any other one would take it from the standby.
-//! * A hand-over also holds for a group that has replaced the timeline's group without cancelling it.
+//! * A hand-over also holds for a group that has replaced the timeline's group without cancelling it, and for one
+//!   that was restored from the timeline and is waiting to continue it.
 
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,8 @@ pub(super) struct Claim {
     /// The timeline that this archiver wrote until it found another log at its store's address.
     pub(super) left: Option<TimelineId>,
     watch: Option<Watch>,
+    /// A restored group, and the timeline and its last entry after which that group waits to continue.
+    heir: Option<(u64, TimelineId, u64)>,
     /// The group at the store's address and its end, if it was handed over.
     pub(super) handed_over: Option<(u64, HandOver)>,
     /// The standby of another store, for which the path stays free.
@@ -47,7 +50,7 @@ struct Watch {
 
 impl Claim {
     pub(super) const fn new(shard: u32) -> Self {
-        Self { shard, left: None, watch: None, handed_over: None, reserved_for: None }
+        Self { shard, left: None, watch: None, heir: None, handed_over: None, reserved_for: None }
     }
 
     /// Why this archiver waits.
@@ -97,6 +100,16 @@ impl Claim {
             self.handed_over = Some((head.head.group, end));
             return Ok(None);
         }
+        // A store that ran before the end was written is not the standby. If the timeline went on, it is only a copy.
+        let end = self
+            .heir
+            .filter(|(group, ..)| *group == head.head.group)
+            .and_then(|(_, id, last)| catalogue.timelines.get(&id)?.hand_over().filter(|end| end.index <= last));
+        if let Some(HandOver { to, .. }) = end.or(head.seal).filter(|_| own.is_none()) {
+            // The archive has no entry of this log.
+            self.handed_over = Some((head.head.group, HandOver { to, index: 0 }));
+            return Ok(None);
+        }
         let replaced = head.founding.and_then(|founding| history.of_group(founding.replaced?)).map(|it| it.id);
         if !members.is_at_home() && own.is_none() && replaced.is_none() {
             return Err(Error::NotReady {
@@ -124,6 +137,8 @@ impl Claim {
                 resumed.is_none() && matches!(begin.start, Start::Beside | Start::Returned | Start::OlderDisk);
             let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(|| Watch::new(state, last, head, is_rival));
             if !is_own && Instant::now() < watch.free_at {
+                let is_heir = begin.start == Start::Restored && begin.parent.is_some();
+                self.heir = watch.last.filter(|_| is_heir).map(|index| (head.head.group, last.id, index));
                 self.watch = Some(watch);
                 return Ok(None);
             }
@@ -212,13 +227,14 @@ impl Watch {
         }
     }
 
-    /// Whether the timeline still exists, and has not been silent for long enough.
+    /// Whether the timeline still exists, has not ended, and has not been silent for long enough.
     fn goes_on(&mut self, state: &State) -> Result<bool, Error> {
         let last = state.read(self.id, |directory| directory.last_object(u64::MAX))?.map(|object| object.last);
         if last > self.last {
             self.free_at = Instant::now() + self.silence;
         }
-        Ok(std::mem::replace(&mut self.last, last) <= last && Instant::now() < self.free_at)
+        let is_open = !matches!(state.read(self.id, Directory::read_end), Ok(Some(_)));
+        Ok(is_open && std::mem::replace(&mut self.last, last) <= last && Instant::now() < self.free_at)
     }
 }
 
