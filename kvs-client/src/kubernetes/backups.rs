@@ -282,12 +282,11 @@ fn refusal_in(message: &str) -> Option<String> {
 
 /// Explains a failure of the Job. The client's advice about `AWS_*` variables does not apply to this command.
 fn cause_of(exit_code: i64, message: &str) -> String {
-    if let Some(of_server) = TerminationMessage::parse(message) {
-        return of_server.text;
-    }
-    let message: Value = serde_json::from_str(message).unwrap_or_default();
+    let (of_server, message) =
+        (TerminationMessage::parse(message), serde_json::from_str(message).unwrap_or(Value::Null));
     let Some(text) = message["error"]["message"].as_str() else {
         return match exit_code {
+            _ if let Some(of_server) = of_server => of_server.text,
             USAGE_EXIT_CODE => "the image is too old for this command; name a newer one with --image IMAGE".to_owned(),
             _ => format!("the pod ended with exit code {exit_code}"),
         };
@@ -295,4 +294,16 @@ fn cause_of(exit_code: i64, message: &str) -> String {
     let Some(failure) = message["error"]["storage"].as_str() else { return text.to_owned() };
     let cause = text.rsplit_once("; ").map_or(text, |(cause, _)| cause);
     format!("{failure}: {cause}; check the bucket, its endpoint and region, and the Secrets or the service account")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::cause_of;
+
+    #[test]
+    fn a_failure_of_either_program_becomes_a_sentence() {
+        assert_eq!(cause_of(7, r#"{"error":{"message":"no bucket"}}"#), "no bucket");
+        assert_eq!(cause_of(1, "no archive"), "no archive");
+        assert_eq!(cause_of(9, ""), "the pod ended with exit code 9");
+    }
 }
