@@ -261,6 +261,9 @@ fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
 /// Detects volumes of another class or size than the spec asks for.
 fn other_volumes(store: &Value, id: &StoreName) -> Option<Finding> {
     let warning = Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "VolumesDiffer")?;
+    if standby::is_handed_over(store) {
+        return None;
+    }
     let next = if member_count(store) < 3 { id.kubectl_on(EDIT) } else { id.plugin("replace-volumes") };
     Some(Finding::new(&warning.reason, &warning.message, "condition ConfigurationWarning: VolumesDiffer", next))
 }

@@ -75,7 +75,8 @@ fn problem(report: Option<Following>, until: Option<Timestamp>) -> Option<Proble
 pub(super) fn sealed(evidence: &Evidence) -> Option<Problem> {
     let to = evidence.views.values().find_map(|view| view.sealed_for)?;
     let message = format!(
-        "The store was handed over to {to}, and serves no key; when {to} serves, delete this store and its PVCs"
+        "The store was handed over to {to}, and serves no key; when {to} serves, delete this store and its PVCs. If {to} \
+         does not start, kubectl kvs restore --in-place --until latest cancels the hand-over"
     );
     Some(Problem::degrades(HANDED_OVER, message))
 }

@@ -188,7 +188,10 @@ async fn check(
         }
     }
     let since = data.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
-    let present = keys.map(|keys| format!("; the store has {keys} keys now"));
+    let present = match standby::is_handed_over(store) {
+        true => Some("; the store has taken none since its hand-over".to_owned()),
+        false => keys.map(|keys| format!("; the store has {keys} keys now")),
+    };
     Ok(vec![
         format!("plan: replace the data of {id} with {}", data.description),
         format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),

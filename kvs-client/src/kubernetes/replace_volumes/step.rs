@@ -167,7 +167,7 @@ fn describe(survey: &Survey, chosen: &[&Member], new_class: Option<&str>) -> Vec
         lines.extend((survey.members.len() == 3).then(|| caution.to_owned()));
     }
     if bytes(size) > bytes(&survey.whole["spec"]["storage"]["size"]) {
-        lines.push(format!("note: the volumes of {name} have grown; for smaller ones, lower spec.storage.growUpTo"));
+        lines.push(format!("note: {name} keeps its larger volumes; for smaller ones, lower spec.storage.growUpTo"));
     }
     lines.extend(survey.check_members(None).err().map(|cause| format!("not serving: {cause}")));
     lines

@@ -16,7 +16,7 @@ use crate::cluster::ClusterError;
 use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
 use crate::kubernetes::collect::server_status;
 use crate::kubernetes::group::pod_at;
-use crate::kubernetes::in_place;
+use crate::kubernetes::{in_place, standby};
 
 /// A member has caught up if it is at most this many log entries behind the leader.
 const MAX_LAG: u64 = 100;
@@ -115,6 +115,8 @@ impl Survey {
         let spec = &self.store["spec"];
         let is_refused = Condition::current(&self.whole, "SpecAccepted").is_ok_and(|accepted| !accepted.holds);
         first_cause([
+            (standby::is_handed_over(&self.store), "it was handed over, and serves no key"),
+            (standby::name(&self.store).is_some(), "it is a standby; delete it with its PVC, and create it again"),
             (spec["replicas"].as_u64() < Some(3), "its only member has the only copy; set spec.replicas to 3 first"),
             (spec["desiredState"] == "Hibernated", "it is hibernated; resume it first"),
             (spec["reconcilePolicy"] == "Paused", "it is paused; unpause it first"),

@@ -86,3 +86,12 @@ fn sizes_are_compared_by_value() {
         assert_eq!(bytes(&json!(one)).unwrap(), bytes(&other).unwrap());
     }
 }
+
+#[test]
+fn a_sealed_store_and_a_standby_are_refused() {
+    let (mut sealed, mut standby) = (group(), group());
+    sealed.store["status"]["conditions"][1] = json!({"type": "Degraded", "status": "True", "reason": "HandedOver"});
+    standby.store["spec"]["bootstrap"]["standby"] = "west".into();
+    assert!(sealed.check_spec().unwrap_err().contains("handed over"));
+    assert!(standby.check_spec().unwrap_err().contains("is a standby"));
+}

@@ -69,7 +69,10 @@ pub(crate) async fn planned(
                 return Err(Error::Data(format!("the hand-over to {to} was forced, so {to} may lack the last writes")));
             }
             Some(end) => {
-                let text = format!("handed over to {to}: this store serves no key, and the archive has all its writes");
+                let text = format!(
+                    "handed over to {to}: this store serves no key, and the archive has all its writes. Check that \
+                     {to} starts; if it does not, a restore of latest in place cancels the hand-over"
+                );
                 return output.report(&text, &json!({"handOver": end}));
             }
             None if began.elapsed() >= limit => {
