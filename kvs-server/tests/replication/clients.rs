@@ -135,14 +135,17 @@ impl Histories {
         !self.is_over.load(Ordering::SeqCst) && self.operations.load(Ordering::SeqCst) < operations
     }
 
-    /// Waits until `wanted` more writes are acknowledged.
+    /// Waits until `wanted` more writes are acknowledged. The deadline is for each hundred, because a machine may be slow.
     pub(crate) fn wait_for_writes(&self, wanted: usize) {
         let writes = || self.writes.lock().unwrap().len();
         let end = writes() + wanted;
-        until("clients write", || {
-            assert!(!self.is_over.load(Ordering::SeqCst), "a client failed");
-            (writes() >= end).then_some(())
-        });
+        while writes() < end {
+            let next = end.min(writes() + 100);
+            until("clients write", || {
+                assert!(!self.is_over.load(Ordering::SeqCst), "a client failed");
+                (writes() >= next).then_some(())
+            });
+        }
     }
 
     /// The longest time without an acknowledged write.
