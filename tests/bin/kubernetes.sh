@@ -11,8 +11,9 @@ run_lock "$test_lock"
 take_down() { [ ! -x "$TOOLS/cluster" ] || "$TOOLS/cluster" down --name test --state $state >>"$logs/cluster-down.log" 2>&1; }
 at_exit take_down
 
+# With `--test stories`, cargo would compile Raft, the server and the operator a second time.
 list_programs() {
-  tests --features kvs-e2e/cluster --test stories --test faults --no-run --message-format json-render-diagnostics >target/programs.json
+  tests --features kvs-e2e/cluster --no-run --message-format json-render-diagnostics >target/programs.json
 }
 compile_kubernetes_tests() {
   hint="fix the compiler errors"
