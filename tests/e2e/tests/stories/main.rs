@@ -90,7 +90,9 @@ fn parallel_tests() -> Vec<Test> {
         )
         .with_limit(PAGE_LIMIT),
         Test::new("going_back_undoes_a_flush_under_a_queue", going_back::flush_is_undone).with_limit(PAGE_LIMIT),
-        Test::new("going_back_to_a_backup_survives_an_interruption", going_back::backup_is_restored_in_place).long(),
+        Test::new("going_back_to_a_backup_survives_an_interruption", going_back::backup_is_restored_in_place)
+            .with_limit(PAGE_LIMIT)
+            .long(),
         Test::new("a_group_that_lost_its_majority_is_diagnosed_and_recovered", group_faults::majority_is_lost),
         Test::new("a_deleted_namespace_returns_from_its_manifests_and_a_bucket", buckets::namespace_is_rebuilt),
         Test::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_creates_and_replaces),
