@@ -449,6 +449,31 @@ fn shards_are_restored_to_the_times_before_and_after_a_move() {
 }
 
 #[test]
+fn a_move_to_an_idle_shard_leaves_the_times_before_it_in_the_archive() {
+    let (scene, mut store) = (Scene::new(None), Shards::new(2));
+    let mut live = store.start_all(scene.here.path(), "live-");
+    drop(scene.archive(&live[0], "1d"));
+    // Only shard 0 is asked, because a request could give the log of the other one a time.
+    let mut move_to = |first: Server, count| {
+        first.kill();
+        store.count = count;
+        let first = store.start(0, &scene.path("live-0"));
+        let has_moved = || first.run(["redis", "CLUSTER", "INFO"]).text().contains(&format!("cluster_size:{count}"));
+        until("the slots have moved", || has_moved().then_some(()));
+        first
+    };
+    let first = move_to(live.remove(0), 1);
+    first.succeed("set a monday");
+    let (monday, expected) = (moment(), content(&first));
+    first.succeed("set a tuesday");
+    let first = move_to(first, 2);
+    let _archiver = scene.archive(&first, "1d");
+
+    scene.succeed(&format!("kvs-server restore --from TARGET --until {monday} --shard 0 --data-dir copy-0"));
+    assert_eq!(content(&Shards::new(1).start_all(scene.here.path(), "copy-")[0]), expected);
+}
+
+#[test]
 fn an_archive_of_version_1_is_restored() {
     let scene = Scene::new(None);
     std::os::unix::fs::symlink(

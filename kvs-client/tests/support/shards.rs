@@ -11,12 +11,14 @@ use super::{Server, free_address, until};
 pub struct Shards {
     pub clients: Vec<SocketAddr>,
     peers: Vec<SocketAddr>,
+    /// The setting `shards.count`, for the next start of shard 0.
+    pub count: usize,
 }
 
 impl Shards {
     pub fn new(shards: usize) -> Self {
         let addresses = || (0..shards).map(|_| free_address()).collect();
-        Self { clients: addresses(), peers: addresses() }
+        Self { clients: addresses(), peers: addresses(), count: shards }
     }
 
     pub fn start(&self, shard: usize, data: &Path) -> Server {
@@ -28,7 +30,7 @@ impl Shards {
         let (addr, peer) = (self.clients[shard], self.peers[shard]);
         let groups: Vec<_> = listed.iter().zip(&self.peers).map(|(addr, peer)| format!("{addr}={peer}")).collect();
         let role = match shard {
-            0 => format!("--store shop/orders --shards-count {} --shards-groups {}", groups.len(), groups.join(",")),
+            0 => format!("--store shop/orders --shards-count {} --shards-groups {}", self.count, groups.join(",")),
             _ => format!("--store shop/orders-s{shard} --shards-number {shard}"),
         };
         let flags = format!("--addr {addr} --replication-members {peer} --replication-self {peer} {role}");
@@ -37,7 +39,7 @@ impl Shards {
 
     /// The same store with fewer shards.
     pub fn first(&self, count: usize) -> Self {
-        Self { clients: self.clients[..count].to_vec(), peers: self.peers[..count].to_vec() }
+        Self { clients: self.clients[..count].to_vec(), peers: self.peers[..count].to_vec(), count }
     }
 
     /// Starts all shards in `PREFIX0`, `PREFIX1` and so on, and waits until each has its share of the slots.

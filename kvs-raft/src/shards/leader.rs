@@ -6,14 +6,16 @@
 use std::sync::Arc;
 
 use kvs_engine::limits::MAX_PAGE_KEYS;
-use kvs_engine::{Change, Cursor, Kind, KvStore, Scan};
+use kvs_engine::{Change, Completion, Cursor, Kind, KvStore, Operation, Scan, Work};
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
+use crate::base::keys::POSITION_KEY;
 use crate::base::platform;
 use crate::node::Node;
 use crate::ownership::Ownership;
 use crate::ownership::record::Record;
+use crate::requests::pending::Origin;
 use crate::storage::element::Element;
 use crate::storage::proposal::{Batch, Proposal};
 use crate::storage::types::{Callback, Types};
@@ -99,6 +101,14 @@ impl Leader {
         let (sender, confirmed) = oneshot::channel();
         self.node.frontend.confirm_term(self.term, |result| drop(sender.send(result)));
         confirmed.await.ok().and_then(std::result::Result::ok).ok_or_else(Failure::not_leader)
+    }
+
+    /// Asks for an entry with the current time. A raw entry has the time of the entry before it, so the archive would
+    /// date a move of an idle shard at its last request, and could restore none of the times since.
+    pub(super) fn log_time(&self) {
+        let (queue, read) = (&self.node.frontend.queue, Operation::Get { key: POSITION_KEY.to_vec() });
+        queue.push(Work::Operation(read), Origin::Local, Completion::call(drop));
+        queue.wake();
     }
 
     /// Writes a raw entry, and waits until it and all earlier entries are applied. Drops `held` only then.

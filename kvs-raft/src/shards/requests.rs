@@ -126,7 +126,7 @@ async fn begin(leader: &Leader, plan: Move) -> Result<()> {
         record.step = Some(Step::Copying { id: random(), plan, term });
         Ok(())
     };
-    leader.change(Some(pause), begin).await
+    leader.change(Some(pause), begin).await.map(|()| leader.log_time())
 }
 
 async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
@@ -138,7 +138,7 @@ async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
             Ok(())
         }
     };
-    leader.change(None, import).await
+    leader.change(None, import).await.map(|()| leader.log_time())
 }
 
 async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {
