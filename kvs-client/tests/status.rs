@@ -40,3 +40,17 @@ fn a_missing_archive_and_missing_files_are_named() {
     wait_for_status(&archived, "degraded: ", "warning: the archiver");
     wait_for_status(&alone, "degraded: ", "warning: data files are missing");
 }
+
+#[test]
+fn a_leader_that_has_just_lost_both_followers_is_not_ok() {
+    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
+    let mut members = Vec::from([0, 1, 2].map(|number| member(here.path(), &peers, number, &[])));
+    for server in &members {
+        wait_for_status(server, "ok: ", "members 3");
+    }
+    let is_leader = |member: &Server| member.run(["status"]).text().contains("role leader");
+    let leader = members.remove(until("a member leads", || members.iter().position(is_leader)));
+    members.into_iter().for_each(Server::kill);
+    let outcome = leader.run(["status", "--timeout", "12"]);
+    assert!(outcome.code != Some(0) && !outcome.text().starts_with("ok"), "{}", outcome.text());
+}

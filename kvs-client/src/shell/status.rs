@@ -10,7 +10,7 @@ mod watch;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use kvs_protocol::Verb;
+use kvs_protocol::{ErrorCode, Verb};
 use serde_json::{Value, json};
 
 use crate::connection::databases;
@@ -33,11 +33,19 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
     let begin = Instant::now();
     session.call(Verb::Ping).await?;
     let milliseconds = begin.elapsed().as_secs_f64() * 1e3;
-    let (Survey { mut info, outages, warnings }, place) = (survey(session).await?, session.place());
+    let (Survey { mut info, mut outages, warnings }, place) = (survey(session).await?, session.place());
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
     if outages.is_empty() && info.get("store", "keys").is_some() {
-        let counts = keys_by_database(session).await?;
-        info.sections.extend(counts.map(|counts| ("databases".to_owned(), counts)));
+        use ErrorCode::{NoLeader, OutcomeUnknown, Timeout};
+        match keys_by_database(session).await {
+            // A leader takes some seconds to notice that it has lost its majority.
+            Err(Error::Refused { error, .. }) if matches!(error.code, NoLeader | OutcomeUnknown | Timeout) => {
+                outages.push(format!("a read has failed: {}", error.message));
+            }
+            // A token may lack the right to count.
+            Err(Error::Refused { .. }) => {}
+            counts => info.sections.extend(counts?.map(|counts| ("databases".to_owned(), counts))),
+        }
     }
     let is_ok = outages.is_empty() && warnings.is_empty();
     let verdict = if is_ok {
@@ -69,14 +77,12 @@ pub(crate) async fn survey(session: &mut Router) -> Result<Survey, Error> {
     Ok(survey)
 }
 
-/// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys, or if
-/// the server refuses to count.
+/// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys.
 async fn keys_by_database(session: &mut Router) -> Result<Option<BTreeMap<String, Value>>, Error> {
-    let mut counts = match databases::others(session).await {
-        Ok(others) if !others.is_empty() => others,
-        Ok(_) | Err(Error::Refused { .. }) => return Ok(None),
-        Err(error) => return Err(error),
-    };
+    let mut counts = databases::others(session).await?;
+    if counts.is_empty() {
+        return Ok(None);
+    }
     counts.push((0, databases::count(session, 0).await?));
     Ok(Some(counts.into_iter().map(|(database, keys)| (format!("db{database}"), keys.into())).collect()))
 }
