@@ -12,12 +12,14 @@ use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::Wanted;
 use kvs_objects::selection::Selection;
+use kvs_protocol::archive::Progress;
 
 use crate::arguments::LocalRestoreFlags;
 use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::output::{Output, print_info};
+use crate::transfer::archive::may_have_flush_after;
 use crate::transfer::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
@@ -77,10 +79,27 @@ async fn wait_for_archive(restore: &mut KeyRestore<'_>, until: Until) -> Result<
     while let Some(archive) = restore.archive().await.filter(|it| it.range_ms.is_none_or(|(_, end)| end < at)) {
         retry.announce("the archive gets the last writes");
         if !retry.pause().await {
-            let fault = archive.fault(time::now()).or(archive.problem).filter(|_| until == Until::BeforeFlush(None));
-            let refusal = |fault| format!("the archive may lack the last flush ({fault}); name a time instead");
-            return fault.map_or(Ok(()), |fault| Err(Error::Data(refusal(fault))));
+            return if until == Until::BeforeFlush(None) { check_last_flush(restore, archive).await } else { Ok(()) };
         }
     }
     Ok(())
+}
+
+/// Refuses an archive that may lack the last flush. That of an idle store is behind too, so only the store's log shows
+/// an archiver that has just stopped.
+async fn check_last_flush(restore: &mut KeyRestore<'_>, archive: Progress) -> Result<(), Error> {
+    let fault = match archive.fault(time::now()).or(archive.problem) {
+        Some(fault) => fault,
+        None => match may_have_flush_after(&mut restore.session, archive.index).await {
+            Ok(false) => return Ok(()),
+            Ok(true) => "the archiver has not copied the last writes".to_owned(),
+            // A token for some databases can't read the log.
+            Err(error) => {
+                print_info(&format!("cannot tell whether the archive has the last flush, so check its time: {error}"));
+                return Ok(());
+            }
+        },
+    };
+    let advice = "check that the archiver runs and repeat the command, or name a time instead";
+    Err(Error::Data(format!("the archive may lack the last flush ({fault}); {advice}")))
 }

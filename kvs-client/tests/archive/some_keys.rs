@@ -7,7 +7,7 @@ use kvs_testing::Running;
 use kvs_testing::resp::{Client, Reply, bulk};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Scene, WRITES, content, moment};
+use super::{Scene, WRITES, content, moment, progress};
 use crate::support::shards::Shards;
 use crate::support::{Server, run, until};
 
@@ -92,6 +92,21 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     server.succeed("--db 1 redis FLUSHDB");
     at("before-flush", "--db 1 --yes", 0, "restored 1 key");
     server.run(["--db", "1", "get", "cart:1"]).assert_prints("other\n");
+}
+
+#[test]
+fn an_earlier_flush_does_not_stand_in_for_one_that_the_archiver_has_missed() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    let flush = |value| [&format!("set job {value}"), "redis FLUSHALL"].map(|line| server.succeed(line));
+    flush("monday");
+    scene.wait_until_archived();
+    until("the store knows its archive", || progress(server.addr)?.range_ms);
+    drop(archiver);
+    flush("tuesday");
+    scene.restore_keys(&server, "--from TARGET --until before-flush --db 0 --yes", 7, "may lack the last flush");
+    assert_eq!(content(&server), [""; 0]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use kvs_objects::archive::TimelineId;
 use kvs_objects::origin::whole_store;
-use kvs_protocol::archive::{ENTRIES_FILE, EntryName, LogRequest, Page};
+use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Event, LogRequest, Page};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{BackupPart, ErrorCode, WireError};
 
@@ -65,6 +65,14 @@ pub(super) async fn fetch(
         stream::receive_parts(session, Some(&Maintenance::Log(Box::new(request))), receive).await.map_err(explain)?;
     let page = serde_json::from_slice(&page).ok().filter(|_| crc32c == end.crc32c);
     page.ok_or_else(|| Error::Data(format!("the log of {} arrived damaged", session.place())))
+}
+
+/// Whether the log has a flush after an entry, or more entries than one page shows.
+pub(crate) async fn may_have_flush_after(session: &mut Session, index: u64) -> Result<bool, Error> {
+    let group = fetch(session, LogRequest::default(), |_| ()).await?.head.group;
+    let page =
+        fetch(session, LogRequest { after: Some(EntryName { group, index }), ..LogRequest::default() }, |_| ()).await?;
+    Ok(index + page.entries < page.head.index || page.marks.iter().any(|mark| matches!(mark.event, Event::Flush(_))))
 }
 
 fn explain(error: Error) -> Error {
