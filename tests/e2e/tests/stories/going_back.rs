@@ -9,6 +9,7 @@ use kvs_e2e::namespace::Namespace;
 use kvs_e2e::page::Page;
 use kvs_e2e::process::{Background, Program};
 use kvs_e2e::runner::TestResult;
+use kvs_e2e::server_process::ServerProcess;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::terminal::Terminal;
 use kvs_e2e::{Failure, NotYet, until};
@@ -60,10 +61,28 @@ pub(super) async fn flush_of_shards_is_undone(namespace: Namespace) -> TestResul
     let mut application = Application::start(&store, "cluster").await?;
     application.ask("progress").await?;
     assert_eq!(settle(&store, 2).await?, [8192, 8192]);
+    wait_for_equal_settings(&store).await?;
     kill_leader(&store).await?;
     application.ask("progress").await?;
     undo_flush(&store, &mut application).await?;
     wait_until_archiving(&store).await
+}
+
+/// A leader with the former number of shards would move the slots back, and a flush is refused during a move.
+async fn wait_for_equal_settings(store: &Store) -> TestResult {
+    let names = ["orders-0", "orders-1", "orders-2"];
+    store.namespace.kubectl(["annotate", "pods"]).args(names).args(["settings=new"]).succeed().await?;
+    until("all members have the same settings", READY_LIMIT, async || {
+        let mut settings = Vec::new();
+        for name in names {
+            let pod = store.pods().get(name).await.map_err(Failure::kubernetes("reading a pod"))?;
+            let file = ServerProcess::of(&pod)?.root().join("etc/kvs/config.yaml");
+            settings.push(fs::read_to_string(file).map_err(Failure::io("reading the settings"))?);
+        }
+        settings.dedup();
+        if settings.len() == 1 { Ok(()) } else { Err(NotYet(settings.concat())) }
+    })
+    .await
 }
 
 async fn undo_flush(store: &Store, application: &mut Application) -> TestResult {
