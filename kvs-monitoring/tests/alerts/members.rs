@@ -39,6 +39,10 @@ fn failed_members_raise_the_replication_alerts() {
 
     let writes = Background::start(leader.addr, Wire::JsonLines, vec![Group::sets(4, 1, 1_000)]);
     paused.signal(Signal::STOP);
+    // The alert needs a thousand entries. The deadline is for each hundred, because a machine may be slow.
+    for entries in (100..=1_000).step_by(100) {
+        until("the log grows", || has_result(&format!("kvs_replication_missing_entries > {entries}")).then_some(()));
+    }
     until("a member is behind", || is_firing("KvsMemberBehind").then_some(()));
     until("the quorum is at risk", || is_firing("KvsQuorumAtRisk").then_some(()));
     drop(writes);
