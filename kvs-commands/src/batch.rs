@@ -3,6 +3,7 @@
 //! Invariants: a command that fails changes nothing, and the other commands of its transaction still run. If a command
 //! meets a limit that Redis does not have, the whole transaction changes nothing.
 
+mod blocking;
 mod old_leader;
 mod step;
 mod wire;
@@ -11,7 +12,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Conversion, Error, Operation, Outcome, Program, version_of};
+use kvs_engine::{Attempt, Conversion, Error, Operation, Outcome, Program, version_of};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -29,6 +30,7 @@ use crate::named_keys::slotted_words;
 use crate::scope::Scope;
 use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
+use crate::turns::Try;
 use crate::value::{Failure, Result, Value};
 use step::Step;
 
@@ -48,6 +50,8 @@ pub struct Batch {
     scope: Scope,
     /// See [`Program::client`].
     client: Option<u64>,
+    /// See [`Program::attempt`].
+    attempt: Option<Attempt>,
 }
 
 impl Batch {
@@ -75,7 +79,18 @@ impl Batch {
 
     fn new(steps: Vec<Step>, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
         let (attached, received) = Default::default();
-        Self { steps, watched, version, scripts, channels: None, attached, received, scope: Scope::ALL, client: None }
+        Self {
+            steps,
+            watched,
+            version,
+            scripts,
+            channels: None,
+            attached,
+            received,
+            scope: Scope::ALL,
+            client: None,
+            attempt: None,
+        }
     }
 
     /// A transaction. Its commands that need no draft run at once.
@@ -157,7 +172,7 @@ impl Batch {
             check_reply(reply.len(), &self.scripts)?;
             match step {
                 Step::Reply(known) => reply.extend_from_slice(known),
-                Step::Command(command) => match run_command(command, draft) {
+                Step::Command(command) => match command.run_naming_limits(draft) {
                     Err(failure) if failure.is_own_limit() => return Err(failure),
                     result => write_value(&mut reply, &result.unwrap_or_else(Value::Error), self.version),
                 },
@@ -165,14 +180,6 @@ impl Batch {
         }
         Ok(reply)
     }
-}
-
-/// Runs a command. The error of a limit names the command, unless it names a script.
-fn run_command(command: &Command, draft: &mut Draft) -> Result<Value> {
-    command.run_on(draft).map_err(|failure| match failure.is_own_limit() && !command.row.runs_script() {
-        true => failure.undoing(command.row.name.to_ascii_uppercase().replace('|', " ")),
-        false => failure,
-    })
 }
 
 fn discarded(Failure { code, text }: Failure) -> Failure {
@@ -215,6 +222,18 @@ impl Program for Batch {
         self.client = Some(client);
     }
 
+    fn attempt(&self) -> Option<Attempt> {
+        self.attempt
+    }
+
+    fn set_attempt(&mut self, attempt: Attempt) {
+        self.attempt = Some(attempt);
+    }
+
+    fn counts_subscribers(&self) -> bool {
+        self.commands().any(Command::counts_subscribers)
+    }
+
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
         if let Some(shards) = self.scripts.shards.get().filter(|_| self.watched.is_some())
             && let Err(failure) =
@@ -236,7 +255,11 @@ impl Program for Batch {
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
         draft.scope = self.scope;
         let outcome = match (&self.watched, &self.steps[..]) {
-            (None, [Step::Command(command)]) => to_outcome(run_command(command, &mut draft), self.version),
+            (None, [Step::Command(command)]) if let Some((client, attempt)) = self.client.zip(self.attempt) => {
+                let this = Try { client, attempt, now: draft.now() };
+                blocking::try_in_turn(command, this, &mut draft, self.version)
+            }
+            (None, [Step::Command(command)]) => to_outcome(command.run_naming_limits(&mut draft), self.version),
             (None, _) => wrap(Err(old_leader::try_again())),
             (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
         };

@@ -4,25 +4,26 @@
 //! Invariants: a subscriber receives a message at most once for each matching subscription. A subscriber that would miss
 //! a message is disconnected instead.
 
+pub(crate) mod change;
 mod inbox;
+mod lists;
 pub(crate) mod notifications;
 mod subscriber;
 pub(crate) mod tracker;
 pub(crate) mod tracking;
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use kvs_engine::database::split;
-use kvs_engine::feed::{Event, Feed, Subscriptions};
+use kvs_engine::feed::{Direction, Event, Feed, Group, Subject, Subscribers, Subscriptions};
 use kvs_protocol::channels::{HIDDEN, SHARD};
-use kvs_protocol::resp::Pattern;
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
-use inbox::Frame;
+use inbox::{Arrival, Frame};
 pub use inbox::{Inbox, Loss};
+use lists::{Audience, Lists};
 use notifications::{Choice, Classes, Notification, PREFIX, Saver, Setting};
 pub use subscriber::Subscriber;
 use tracking::Tracking;
@@ -45,6 +46,10 @@ impl Topic {
     pub(crate) fn listed(self, name: &[u8]) -> Vec<u8> {
         [if self == Self::Shard { SHARD } else { b"" }, name].concat()
     }
+
+    fn subject(self, name: &[u8]) -> Subject {
+        if self == Self::Pattern { Subject::Pattern(name.to_vec()) } else { Subject::Channel(self.listed(name)) }
+    }
 }
 
 /// The subscriptions of one server.
@@ -53,6 +58,8 @@ pub struct Channels {
     /// Taken under the key locks and under the feed's lock. Only the lock of an inbox is taken under it.
     lists: Mutex<Lists>,
     feed: OnceLock<Weak<Feed>>,
+    /// The index of the log entry whose messages are being delivered.
+    entry: AtomicU64,
     subscribers: AtomicUsize,
     pub(crate) notifications: Setting,
     tracking: Tracking,
@@ -77,25 +84,34 @@ pub struct ChannelFigures {
     pub delivered: u64,
 }
 
-#[derive(Debug, Default)]
-struct Lists {
-    channels: HashMap<Vec<u8>, Audience>,
-    patterns: HashMap<Vec<u8>, Audience>,
-}
-
-/// The subscribers of one channel or pattern.
-#[derive(Debug)]
-struct Audience {
-    /// `None` for a channel.
-    pattern: Option<Pattern>,
-    /// The inboxes, by connection number.
-    inboxes: BTreeMap<u64, Arc<Inbox>>,
-}
-
 impl Channels {
     /// Connects the channels to the feed of the store. Only the first call has an effect.
     pub fn connect(&self, feed: &Arc<Feed>) {
         self.feed.get_or_init(|| Arc::downgrade(feed));
+    }
+
+    /// The group of this member; `None` on a single server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(&self) -> Option<Arc<dyn Group>> {
+        self.feed()?.group()
+    }
+
+    /// Records that the next events belong to the log entry with this index.
+    #[doc(hidden)]
+    pub fn begin_entry(&self, index: u64) {
+        self.entry.store(index, Ordering::Relaxed);
+    }
+
+    /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
+    #[doc(hidden)]
+    pub fn count_subject(&self, subject: &Subject, direction: Direction) {
+        if subject.name().starts_with(PREFIX.as_bytes()) {
+            match direction {
+                Direction::Subscribe => self.notifications.listeners.fetch_add(1, Ordering::SeqCst),
+                Direction::Unsubscribe => self.notifications.listeners.fetch_sub(1, Ordering::SeqCst),
+            };
+        }
     }
 
     /// Delivers one message or keyspace notification.
@@ -184,7 +200,7 @@ impl Channels {
         self.tracking.report_gap();
         let lists = self.lock();
         let audiences = lists.channels.values().chain(lists.patterns.values());
-        audiences.flat_map(|audience| audience.inboxes.values()).for_each(|inbox| inbox.lose(Loss::Gap));
+        audiences.flat_map(|audience| audience.listeners.values()).for_each(|listener| listener.inbox.lose(Loss::Gap));
     }
 
     /// Tells the clients that cache values to drop them all, because keys have come or gone without events.
@@ -200,11 +216,14 @@ impl Channels {
         self.tracking.clients()
     }
 
-    /// The subscriptions, for the other members.
+    /// The keyspace notifications that are wanted here, for the other members.
     #[must_use]
     pub fn subscriptions(&self) -> Subscriptions {
-        let lists = self.lock();
-        let mut report = Subscriptions::new(counts(&lists.channels), counts(&lists.patterns));
+        let mut report = Subscriptions::default();
+        if self.notifications.listeners.load(Ordering::SeqCst) > 0 {
+            // Members of all versions look for a name with this prefix.
+            report.patterns.insert(PREFIX.to_owned(), 0);
+        }
         report.notifications = self.notifications.choice();
         report
     }
@@ -222,30 +241,21 @@ impl Channels {
         }
     }
 
-    /// How many subscriptions on all members match a [listed](Topic::listed) channel.
+    /// How many subscriptions match a [listed](Topic::listed) channel.
     pub(crate) fn receivers(&self, channel: &[u8]) -> usize {
-        let local: usize = self.lock().matching(channel, b"").map(|(_, audience)| audience.inboxes.len()).sum();
-        let matches = |pattern: &str| Pattern::new(pattern.as_bytes()).is_some_and(|pattern| pattern.matches(channel));
-        let remote = self.remote();
-        let patterns = remote.iter().flat_map(|member| &member.patterns).filter(|_| !channel.starts_with(SHARD));
-        let remote: usize = patterns.filter(|(pattern, _)| matches(pattern)).map(|(_, count)| count).sum();
-        self.subscribers_of(channel) + local + remote
+        self.count(|all| {
+            all.of_channel(channel) + if channel.starts_with(SHARD) { 0 } else { all.of_patterns(channel) }
+        })
     }
 
-    /// How many clients on all members have subscribed to a [listed](Topic::listed) channel.
+    /// How many clients have subscribed to a [listed](Topic::listed) channel.
     pub(crate) fn subscribers_of(&self, channel: &[u8]) -> usize {
-        let local = self.lock().channels.get(channel).map_or(0, |audience| audience.inboxes.len());
-        let Ok(name) = str::from_utf8(channel) else { return local };
-        local + self.remote().iter().filter_map(|member| member.channels.get(name)).sum::<usize>()
+        self.count(|all| all.of_channel(channel))
     }
 
-    /// The names that have a subscriber on any member, in ascending order.
+    /// The names that have a subscriber, in ascending order.
     pub(crate) fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
-        let mut names: Vec<Vec<u8>> = self.lock().of(topic).keys().cloned().collect();
-        for member in self.remote().iter() {
-            let remote = if topic == Topic::Pattern { &member.patterns } else { &member.channels };
-            names.extend(remote.keys().map(|name| name.clone().into_bytes()));
-        }
+        let mut names = self.count(|all| if topic == Topic::Pattern { all.patterns() } else { all.channels() });
         names.sort_unstable();
         names.dedup();
         let unlisted = |name: Vec<u8>| match (topic, name.strip_prefix(SHARD)) {
@@ -256,28 +266,29 @@ impl Channels {
         names.into_iter().filter_map(unlisted).collect()
     }
 
-    fn add(&self, topic: Topic, name: &[u8], number: u64, inbox: &Arc<Inbox>) {
-        let listed = topic.listed(name);
-        if listed.starts_with(PREFIX.as_bytes()) {
-            self.notifications.listeners.fetch_add(1, Ordering::SeqCst);
-            self.keep_strings();
+    /// Counts the subscribers of all members on a leader, and those of this server otherwise.
+    fn count<T>(&self, count: impl FnOnce(&dyn Subscribers) -> T) -> T {
+        match self.group().as_deref().and_then(Group::subscribers) {
+            Some(of_group) => count(of_group),
+            None => count(&*self.lock()),
         }
-        let pattern = if topic == Topic::Pattern { Pattern::new(name) } else { None };
-        let mut lists = self.lock();
-        let audience = lists.of(topic).entry(listed).or_insert(Audience { pattern, inboxes: BTreeMap::new() });
-        audience.inboxes.insert(number, Arc::clone(inbox));
     }
 
-    fn remove(&self, topic: Topic, name: &[u8], number: u64) {
-        let listed = topic.listed(name);
-        if listed.starts_with(PREFIX.as_bytes()) {
-            self.notifications.listeners.fetch_sub(1, Ordering::SeqCst);
+    /// Lists a subscription that is about to begin or to end.
+    fn begin_change(&self, subject: &Subject, number: u64, inbox: &Arc<Inbox>) {
+        if subject.name().starts_with(PREFIX.as_bytes()) {
+            self.keep_strings();
         }
-        let mut lists = self.lock();
-        let Some(audience) = lists.of(topic).get_mut(&listed) else { return };
-        audience.inboxes.remove(&number);
-        if audience.inboxes.is_empty() {
-            lists.of(topic).remove(&listed);
+        if self.lock().begin_change(subject, number, inbox) {
+            self.count_subject(subject, Direction::Subscribe);
+        }
+    }
+
+    fn end_change(&self, subject: &Subject, number: u64, direction: Direction) {
+        if direction == Direction::Subscribe {
+            self.lock().keep(subject, number);
+        } else if self.lock().remove(subject, number) {
+            self.count_subject(subject, Direction::Unsubscribe);
         }
     }
 
@@ -304,13 +315,16 @@ impl Channels {
     /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`. Skips
     /// the subscribers whose scope does not cover `needed`.
     fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8], needed: Scope) {
+        let entry = self.entry.load(Ordering::Relaxed);
         let send = |audience: &Audience, words: &[&[u8]]| {
             let mut frame = Vec::new();
             write_array(&mut frame, words.len());
             words.iter().for_each(|word| write_bulk(&mut frame, word));
             let frame = Frame::of_message(frame, &self.held_bytes);
-            audience.inboxes.values().for_each(|inbox| inbox.push_message(&frame, needed));
-            self.delivered.fetch_add(audience.inboxes.len() as u64, Ordering::Relaxed);
+            for listener in audience.listeners.values() {
+                listener.inbox.push_message(&frame, needed, Arrival { entry, is_changing: listener.is_changing });
+            }
+            self.delivered.fetch_add(audience.listeners.len() as u64, Ordering::Relaxed);
         };
         let lists = self.lock();
         match (lists.channels.get(channel), channel.strip_prefix(SHARD)) {
@@ -334,22 +348,4 @@ impl Channels {
     fn lock(&self) -> MutexGuard<'_, Lists> {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-impl Lists {
-    fn of(&mut self, topic: Topic) -> &mut HashMap<Vec<u8>, Audience> {
-        if topic == Topic::Pattern { &mut self.patterns } else { &mut self.channels }
-    }
-
-    /// The patterns that begin with `prefix` and match a channel.
-    fn matching<'a>(&'a self, channel: &[u8], prefix: &[u8]) -> impl Iterator<Item = (&'a Vec<u8>, &'a Audience)> {
-        self.patterns.iter().filter(move |(text, audience)| {
-            let matches = || audience.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel));
-            text.starts_with(prefix) && !channel.starts_with(SHARD) && matches()
-        })
-    }
-}
-
-fn counts(list: &HashMap<Vec<u8>, Audience>) -> impl Iterator<Item = (&[u8], usize)> {
-    list.iter().map(|(name, audience)| (&name[..], audience.inboxes.len()))
 }

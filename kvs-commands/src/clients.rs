@@ -134,7 +134,7 @@ impl Clients {
             let foreign: Vec<_> =
                 names.iter().map(Vec::as_slice).filter(|it| shards.check_owner(it).is_err()).collect();
             if !foreign.is_empty() {
-                subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
+                subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version(), None);
                 subscriber.inbox().wake();
             }
         }
@@ -274,8 +274,8 @@ impl Client {
         Some(self.killed_by.load(SeqCst)).filter(|number| *number != 0)
     }
 
-    pub(crate) fn kill(&self, killer: &Self) {
-        self.killed_by.store(killer.number, SeqCst);
+    pub(crate) fn kill(&self, killer: u64) {
+        self.killed_by.store(killer, SeqCst);
         self.connection.wake_by_ref();
     }
 
@@ -295,10 +295,6 @@ impl Client {
 
     pub(crate) fn set_version(&self, version: Version) {
         self.is_resp3.store(version == Version::Three, Relaxed);
-    }
-
-    pub(crate) fn database(&self) -> u8 {
-        self.database.load(Relaxed)
     }
 
     pub(crate) fn set_database(&self, database: u8) {

@@ -2,14 +2,15 @@
 
 use std::borrow::Cow;
 
-use kvs_engine::Kind;
 use kvs_engine::database::{DATABASES, stored_key};
+use kvs_engine::{AttemptCause, Kind, Outcome};
 use kvs_protocol::shards::slot_of;
 use zeroize::Zeroize as _;
 
 use crate::args::{self, Args, NO_KEY, check_name};
 use crate::channels::Channels;
 use crate::draft::{Caller, Draft};
+use crate::encoding::unwrap;
 use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
@@ -17,7 +18,7 @@ use crate::lua::Scripts;
 use crate::named_keys::{self, slotted_words};
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
-use crate::table::{self, FAMILIES};
+use crate::table::{self, FAMILIES, transactions};
 use crate::value::{Failure, OK, Result, Value};
 
 const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
@@ -32,6 +33,10 @@ pub struct Command {
     bytes: Vec<u8>,
     /// Where each word ends in `bytes`.
     ends: Vec<u32>,
+    /// Whether the leader runs the command, which [needs no round](Row::has_leader_form) on a single server.
+    pub(crate) goes_to_leader: bool,
+    /// Why a blocking command is tried.
+    cause: AttemptCause,
 }
 
 impl Command {
@@ -41,7 +46,8 @@ impl Command {
             end += u32::try_from(word.len()).expect("a command is shorter than 4 GiB");
             end
         };
-        Self { row, database, bytes: words.concat(), ends: words.iter().map(end_of).collect() }
+        let ends = words.iter().map(end_of).collect();
+        Self { row, database, bytes: words.concat(), ends, goes_to_leader: false, cause: AttemptCause::Sent }
     }
 
     pub(crate) fn word(&self, position: usize) -> &[u8] {
@@ -95,8 +101,10 @@ impl Command {
     /// Whether the command may block its thread for long.
     pub(crate) fn is_slow(&self, is_replicated: bool) -> bool {
         match self.row.pace {
-            Pace::Fast => false,
-            Pace::NeedsLeader | Pace::NeedsGroup => is_replicated,
+            // Beside an older member, this member reads the versions from its own store, once that is up to date.
+            _ if self.row.control == Some(Control::Watch) => is_replicated && !self.goes_to_leader,
+            Pace::Fast | Pace::AsksMembers => false,
+            Pace::NeedsGroup => is_replicated,
             Pace::AllKeys => true,
             Pace::AllKeysWith(word) => self.ends.len() == 2 && self.word(1).eq_ignore_ascii_case(word.as_bytes()),
         }
@@ -110,7 +118,47 @@ impl Command {
     /// Whether the command runs on a draft, as part of a [`Batch`](crate::Batch).
     #[must_use]
     pub fn needs_draft(&self) -> bool {
-        matches!(self.row.run, Run::Draft(_))
+        matches!(self.row.run, Run::Draft(_)) || self.goes_to_leader
+    }
+
+    /// Whether this is a `WATCH` whose versions come from the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn asks_for_versions(&self) -> bool {
+        self.goes_to_leader && self.row.control == Some(Control::Watch)
+    }
+
+    /// The stored keys of such a `WATCH`, each with the version that its outcome has.
+    ///
+    /// # Errors
+    /// The error of the command.
+    #[doc(hidden)]
+    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<(Vec<u8>, u64)>> {
+        let versions =
+            transactions::read_versions(&unwrap(outcome)?).filter(|versions| versions.len() == self.keys().len());
+        let versions = versions.ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))?;
+        Ok(self.keys().map(Cow::into_owned).zip(versions).collect())
+    }
+
+    /// Whether the reply may depend on the subscribers.
+    pub(crate) fn counts_subscribers(&self) -> bool {
+        self.row.access.flags.contains(&"pubsub") || matches!(self.row.run, Run::Channels(_)) || self.row.runs_script()
+    }
+
+    /// Why the command is tried; `None` unless it waits for elements that only one client gets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn attempt_cause(&self) -> Option<AttemptCause> {
+        (self.row.is_blocking && self.row.is_write()).then_some(self.cause)
+    }
+
+    /// The same command, for a further try.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retried(&self, cause: AttemptCause) -> Self {
+        let mut command = self.clone();
+        command.cause = cause;
+        command
     }
 
     /// Whether the reply can be long, with a size that is known only after the command has run.
@@ -186,6 +234,14 @@ impl Command {
         run_on(draft, self.row, self.database, &self.words())
     }
 
+    /// Like [`run_on`](Self::run_on). The error of a limit names the command, unless it names a script.
+    pub(crate) fn run_naming_limits(&self, draft: &mut Draft) -> Result<Value> {
+        self.run_on(draft).map_err(|failure| match failure.is_own_limit() && !self.row.runs_script() {
+            true => failure.undoing(self.row.name.to_ascii_uppercase().replace('|', " ")),
+            false => failure,
+        })
+    }
+
     /// Whether the command affects only its draft. A script also changes the cache of scripts, and may run for long.
     pub(crate) fn can_be_rehearsed(&self) -> bool {
         self.needs_draft() && !self.row.access.flags.contains(&"noscript")
@@ -242,9 +298,7 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     match row.run {
         Run::Draft(_) if !row.access.flags.contains(&"noscript") => run_on(draft, row, caller.database, words),
         Run::Pure(run) if row.control.is_none() => run(args_of(row, caller.database, words)?),
-        Run::Channels(run) => {
-            run(draft.channels.unwrap_or(&Channels::default()), args_of(row, caller.database, words)?)
-        }
+        Run::Channels(_) => run_on(draft, row, caller.database, words),
         _ if row.pace == Pace::AllKeys => Err(unsupported(Failure::invalid(format_args!(
             "{NOT_ALLOWED}: {} visits all keys, so send it from the client",
             row.name.to_ascii_uppercase()
@@ -257,8 +311,13 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
 }
 
 fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -> Result<Value> {
-    let Run::Draft(run) = row.run else { return Err(Failure::invalid("this command does not access keys")) };
     let args = args_of(row, database, words)?;
+    let run = match row.run {
+        Run::Draft(run) => run,
+        Run::Channels(run) => return run(draft.channels.unwrap_or(&Channels::default()), args),
+        _ if row.control == Some(Control::Watch) => transactions::versions,
+        _ => return Err(Failure::invalid("this command does not access keys")),
+    };
     for position in row.keys.positions(words.len()) {
         draft.check_key(&stored_key(database, words[position]))?;
     }

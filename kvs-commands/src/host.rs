@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use kvs_engine::Kind;
 use kvs_engine::database::DatabaseStats;
+use kvs_engine::{Completion, Kind};
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
 
@@ -90,6 +90,12 @@ pub trait Host {
     /// Whether a write is on a disk when it is acknowledged.
     fn is_durable(&self) -> bool {
         true
+    }
+    /// Lets the running command reply later, through the result; what its function returns is then ignored. `None`
+    /// inside a transaction, where it must reply at once.
+    #[doc(hidden)]
+    fn defer(&self) -> Option<Completion> {
+        None
     }
     /// How many further servers have every acknowledged write on their disks.
     fn replicas(&self) -> u64;

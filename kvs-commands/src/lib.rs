@@ -17,6 +17,7 @@
 mod args;
 mod batch;
 mod channels;
+mod client_query;
 mod clients;
 mod command;
 mod credit;
@@ -51,11 +52,14 @@ mod testing;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod value;
 mod wait;
 
 pub use batch::Batch;
 pub use channels::{ChannelFigures, Channels, Inbox, Loss, Subscriber};
+#[doc(hidden)]
+pub use client_query::ClientQuery;
 pub use clients::{Client, Clients};
 pub use command::Command;
 #[doc(hidden)]
@@ -68,6 +72,8 @@ pub use lua::Scripts;
 #[cfg(fuzzing)]
 pub use lua::fuzzing;
 pub use replies::{Format, Replies};
+#[doc(hidden)]
+pub use row::Coverage;
 pub use row::Row;
 pub use scope::Scope;
 pub use session::{Accepted, Request, Session};

@@ -40,6 +40,7 @@ pub(crate) use self::script::Script;
 use self::state::State;
 use crate::credit::Accounts;
 use crate::shards::Shards;
+use crate::turns::Turns;
 use crate::value::{Failure, Value};
 
 /// The cache of scripts and the Lua state of one server, and the limits of its requests.
@@ -52,6 +53,7 @@ pub struct Scripts {
     program_limits: ProgramLimits,
     pub(crate) shards: OnceLock<Arc<Shards>>,
     pub(crate) accounts: Accounts,
+    pub(crate) turns: Turns,
     pub(crate) callees: Callees,
 }
 
@@ -83,6 +85,7 @@ impl Scripts {
             program_limits,
             shards: OnceLock::new(),
             accounts: Accounts::default(),
+            turns: Turns::default(),
             callees: Callees::default(),
         }
     }

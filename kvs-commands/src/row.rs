@@ -40,6 +40,21 @@ pub struct Row {
     pub(crate) event: Option<(u8, &'static str)>,
     pub(crate) pace: Pace,
     pub(crate) control: Option<Control>,
+    /// What a command that needs no draft describes or changes, if the store has several members.
+    #[doc(hidden)]
+    pub coverage: Option<Coverage>,
+}
+
+/// What a command that is answered outside a round describes or changes.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Coverage {
+    /// Only the client's own connection.
+    Connection,
+    /// The member that the client has reached. The manual lists these commands.
+    Member,
+    /// The whole group, so the client can't tell which member it has reached.
+    Group,
 }
 
 /// Who may send a command, and whether it changes keys.
@@ -117,8 +132,9 @@ pub(crate) enum Run {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pace {
     Fast,
-    /// The command waits for the leader of a replicated store.
-    NeedsLeader,
+    /// In a replicated store, the command waits for other members. It blocks no thread, but the earlier and the later
+    /// commands of its connection don't overlap it.
+    AsksMembers,
     /// Outside of a transaction, the command waits until the other members have adopted its setting.
     NeedsGroup,
     /// The command may visit all keys, so a transaction can't contain it.
@@ -158,15 +174,40 @@ pub(crate) const fn row(
     Row { keys, ..Row::new(usage, arity, access, Run::Draft(run), summary) }
 }
 
-/// Declares a command about the connection, the server or all keys.
-pub(crate) const fn host_row(
+/// The function of a command that needs no draft.
+type HostFunction = fn(&dyn Host, Args) -> Result<Value>;
+
+/// Declares a command about the client's own connection.
+pub(crate) const fn connection_row(
     usage: &'static str,
     arity: i64,
     access: Access,
-    run: fn(&dyn Host, Args) -> Result<Value>,
+    run: HostFunction,
     summary: &'static str,
 ) -> Row {
-    Row::new(usage, arity, access, Run::Host(run), summary)
+    Row::new(usage, arity, access, Run::Host(run), summary).covers(Coverage::Connection)
+}
+
+/// Declares a command about the one member that the client has reached.
+pub(crate) const fn member_row(
+    usage: &'static str,
+    arity: i64,
+    access: Access,
+    run: HostFunction,
+    summary: &'static str,
+) -> Row {
+    Row::new(usage, arity, access, Run::Host(run), summary).covers(Coverage::Member)
+}
+
+/// Declares a command that needs no draft, and has the same reply and effect on each member.
+pub(crate) const fn group_row(
+    usage: &'static str,
+    arity: i64,
+    access: Access,
+    run: HostFunction,
+    summary: &'static str,
+) -> Row {
+    Row::new(usage, arity, access, Run::Host(run), summary).covers(Coverage::Group)
 }
 
 /// Declares a command that consists of subcommands. It gets the subcommand `HELP`.
@@ -199,6 +240,7 @@ impl Row {
             event: None,
             pace: Pace::Fast,
             control: None,
+            coverage: None,
         }
     }
 
@@ -228,6 +270,10 @@ impl Row {
         Self { pace, ..self }
     }
 
+    pub(crate) const fn covers(self, coverage: Coverage) -> Self {
+        Self { coverage: Some(coverage), ..self }
+    }
+
     pub(crate) const fn control(self, control: Control) -> Self {
         Self { control: Some(control), ..self }
     }
@@ -255,6 +301,11 @@ impl Row {
     /// Whether the command runs a script or a function.
     pub(crate) fn runs_script(&self) -> bool {
         self.name.starts_with("eval") || self.name.starts_with("fcall")
+    }
+
+    /// Whether the leader of a group can run the command in a round, although a single server needs none.
+    pub(crate) fn has_leader_form(&self) -> bool {
+        self.control == Some(Control::Watch) || matches!(self.run, Run::Channels(_))
     }
 
     /// The name of a subcommand without its command.

@@ -297,11 +297,12 @@ impl Session {
         let row = self.transaction.as_ref().and_then(|_| listing::atomic_form(row)).unwrap_or(row);
         self.has_fetched = self.has_fetched || row.access.job_step.is_some_and(JobStep::asks);
         let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
-        let command = Command::new(row, selected.unwrap_or(0), words);
-        let accesses_keys = command.needs_draft() || matches!(row.pace, Pace::AllKeys | Pace::NeedsLeader);
+        let mut command = Command::new(row, selected.unwrap_or(0), words);
+        let accesses_keys = command.needs_draft() || row.pace == Pace::AllKeys || row.control == Some(Control::Watch);
         if selected.is_none() && accesses_keys {
             return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
         }
+        command.goes_to_leader = row.has_leader_form() && self.leader_runs(row);
         match (self.client.shards(), &self.transaction) {
             (Some(shards), None) => shards.check(row.name, slotted_words(row, words))?,
             (Some(shards), Some(_)) if shards.is_split() => {
@@ -357,6 +358,13 @@ impl Session {
             (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe | Control::Tracking), _) => {}
         }
         Ok(Request::Command(command))
+    }
+
+    /// Whether a command that has a form for the leader goes there. An older leader would refuse it, and any member
+    /// may become the leader meanwhile. `PUBSUB` takes that risk, because it would otherwise cover only this member.
+    fn leader_runs(&self, row: &Row) -> bool {
+        let Some(group) = self.channels.group() else { return false };
+        if row.control == Some(Control::Watch) { !group.has_older_member() } else { !group.has_older_leader() }
     }
 
     /// Ends the transaction. If it was aborted, the function of `command` replies with the error.

@@ -21,6 +21,7 @@ pub(crate) mod listing;
 mod lists;
 pub(crate) mod messages;
 mod numbers;
+mod other_clients;
 mod place_search;
 mod places;
 mod range;
@@ -39,7 +40,7 @@ mod strings;
 mod subsequence;
 mod time;
 mod tracking;
-mod transactions;
+pub(crate) mod transactions;
 mod unsupported;
 
 use std::sync::LazyLock;

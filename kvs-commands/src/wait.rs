@@ -35,13 +35,29 @@ impl Wait {
         Outcome::All(fields.map(Ok).into())
     }
 
+    /// Marks the outcome of a wait whose client has [left an element](crate::turns) to an older waiter.
+    pub(crate) fn mark_as_yield(mut outcome: Outcome) -> Outcome {
+        if let Outcome::All(fields) = &mut outcome {
+            fields.push(Ok(Outcome::Done));
+        }
+        outcome
+    }
+
+    /// Whether the client of a wait has left an element to an older waiter. That one may be gone, so the client must
+    /// soon try again, even without a change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_yield(outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::All(fields) if fields.last() == Some(&Ok(Outcome::Done)))
+    }
+
     /// Reads the result of a Redis command; `None` if the command has finished.
     #[inline]
     #[must_use]
     pub fn of(outcome: &Outcome) -> Option<Self> {
         use Outcome::{All, Number, Stored, Value};
         let All(fields) = outcome else { return None };
-        let [Ok(All(keys)), Ok(Number(timeout_us)), Ok(Value(otherwise)), Ok(All(words)), Ok(Stored(wakes_all))] =
+        let [Ok(All(keys)), Ok(Number(timeout_us)), Ok(Value(otherwise)), Ok(All(words)), Ok(Stored(wakes_all)), ..] =
             &fields[..]
         else {
             return None;

@@ -7,15 +7,17 @@
 //! * the listener receives every event, so only a watcher can fall behind.
 
 mod event;
+mod group;
 mod history;
 mod subscriptions;
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 pub use event::Event;
+pub use group::{Boundary, Direction, Group, Subject, Subscribers, SubscriptionChange};
 pub use history::{Entry, HISTORY_BYTES, Position, Reading};
 pub use subscriptions::Subscriptions;
 
@@ -32,10 +34,13 @@ pub trait Listener: Send + Sync + 'static {
     /// Receives the events of one request, or of one entry of a group's log.
     fn receive(&self, events: &[Event]);
 
+    /// Reports that the next events belong to the entry of a group's log with this index.
+    fn begin_entry(&self, _index: u64) {}
+
     /// Reports that an unknown number of events was skipped.
     fn gap(&self);
 
-    /// The subscriptions of this server's clients.
+    /// What this server reports to the other members.
     fn subscriptions(&self) -> Subscriptions;
 
     /// Whether a client waits for events.
@@ -45,6 +50,14 @@ pub trait Listener: Send + Sync + 'static {
 
     /// Receives the subscriptions that the other members have reported.
     fn remote_subscriptions(&self, _reports: &[Subscriptions]) {}
+
+    /// On the leader: reports that a subject has got its first subscriber on some member, or has lost its last one.
+    fn count_subject(&self, _subject: &Subject, _direction: Direction) {}
+
+    /// Answers the [question](Group::ask_members) of another member. Unlike the other methods, it may take long.
+    fn answer(&self, _question: &str) -> Option<String> {
+        None
+    }
 }
 
 /// The events of a store.
@@ -52,6 +65,7 @@ pub trait Listener: Send + Sync + 'static {
 pub struct Feed {
     wants_strings: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
+    group: OnceLock<Weak<dyn Group>>,
     on_expected_client: OnceLock<Box<dyn Fn() + Send + Sync>>,
     /// Taken under the key locks, and held while the listener runs. No I/O happens under it.
     state: Mutex<State>,
@@ -142,6 +156,9 @@ impl Feed {
         if !state.history.as_ref().is_some_and(|history| history.continues_with(group, index)) {
             state.history = Some(History::new(group, index));
         }
+        if let Some(listener) = self.listener.get() {
+            listener.begin_entry(index);
+        }
         self.announce(&mut state, index, events);
     }
 
@@ -164,6 +181,23 @@ impl Feed {
         self.listener.get_or_init(|| listener);
     }
 
+    /// The listener; `None` until the server has started.
+    #[must_use]
+    pub fn listener(&self) -> Option<&dyn Listener> {
+        self.listener.get().map(|listener| &**listener)
+    }
+
+    /// Sets the group of this member. Only the first call has an effect.
+    pub fn join(&self, group: Weak<dyn Group>) {
+        self.group.get_or_init(|| group);
+    }
+
+    /// The group of this member; `None` on a single server.
+    #[must_use]
+    pub fn group(&self) -> Option<Arc<dyn Group>> {
+        self.group.get()?.upgrade()
+    }
+
     /// Makes a single server keep its changes from now on, unless it already does.
     pub fn start_history(&self) {
         let mut state = self.state.locked();
@@ -184,7 +218,7 @@ impl Feed {
         self.state.locked().history.as_ref().map(|history| history.read(after))
     }
 
-    /// The subscriptions of this server's clients.
+    /// What this server reports to the other members.
     #[must_use]
     pub fn subscriptions(&self) -> Subscriptions {
         self.listener.get().map(|listener| listener.subscriptions()).unwrap_or_default()

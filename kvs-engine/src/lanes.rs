@@ -18,6 +18,7 @@ pub struct Lane {
     id: LaneId,
     barriers: Arc<AtomicUsize>,
     is_confirmed: AtomicBool,
+    sends_scripts: AtomicBool,
 }
 
 /// Counts as a request of its lane, until it is dropped.
@@ -27,7 +28,8 @@ pub struct Barrier(Arc<AtomicUsize>);
 impl Default for Lane {
     fn default() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        Self { id: LaneId(NEXT.fetch_add(1, Ordering::Relaxed)), barriers: Arc::default(), is_confirmed: false.into() }
+        let id = LaneId(NEXT.fetch_add(1, Ordering::Relaxed));
+        Self { id, barriers: Arc::default(), is_confirmed: false.into(), sends_scripts: false.into() }
     }
 }
 
@@ -47,6 +49,17 @@ impl Lane {
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    /// Records a request that may access any key, as a script does.
+    pub fn record_script(&self) {
+        self.sends_scripts.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the lane has ever had such a [request](Self::record_script).
+    #[must_use]
+    pub fn sends_scripts(&self) -> bool {
+        self.sends_scripts.load(Ordering::Relaxed)
     }
 
     /// Counts another request.

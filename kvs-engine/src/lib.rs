@@ -107,7 +107,7 @@ pub use memory::MemoryEngine;
 pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
-pub use program::{Conversion, Program, run_within_limits};
+pub use program::{Attempt, AttemptCause, Conversion, Program, run_within_limits};
 #[doc(hidden)]
 pub use reserve_share::ReserveShare;
 #[doc(hidden)]

@@ -4,12 +4,35 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::draft::Draft;
 use crate::error::Result;
 use crate::limits::ProgramLimits;
 use crate::operation::{Operation, Outcome};
+
+/// One try of a blocking command whose client takes turns with the clients of other members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    /// The id of the client's member.
+    pub member: u64,
+    /// Why the command is tried.
+    pub cause: AttemptCause,
+}
+
+/// Why a blocking command is tried.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum AttemptCause {
+    /// The client has sent it.
+    #[default]
+    Sent,
+    /// One of its keys has changed.
+    Woken,
+    /// The client has left an element to an older waiter, which has had enough time to take it.
+    Overdue,
+}
 
 /// Code that runs on a [`Draft`], while no other request can change the keys that it reads. The engine then stores the
 /// changes of the draft as one atomic step.
@@ -35,6 +58,22 @@ pub trait Program: Send + Sync + 'static {
     /// Sets the [client](Self::client) of a program that another member has forwarded.
     #[doc(hidden)]
     fn set_client(&mut self, _client: u64) {}
+
+    /// Which try of a blocking command the program is; `None` if its client does not take turns.
+    #[doc(hidden)]
+    fn attempt(&self) -> Option<Attempt> {
+        None
+    }
+
+    /// Sets the [attempt](Self::attempt).
+    #[doc(hidden)]
+    fn set_attempt(&mut self, _attempt: Attempt) {}
+
+    /// Whether the result may depend on the [subscribers](crate::feed::Subscribers) of the group.
+    #[doc(hidden)]
+    fn counts_subscribers(&self) -> bool {
+        false
+    }
 
     /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
     ///

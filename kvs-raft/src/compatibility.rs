@@ -30,6 +30,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-7.jsonl"),
     include_str!("../tests/fixtures/messages-8.jsonl"),
     include_str!("../tests/fixtures/messages-9.jsonl"),
+    include_str!("../tests/fixtures/messages-10.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

@@ -17,10 +17,12 @@
 //! | `replicated.rs`, `member.rs`, `run.rs` | the engine interface; opening a member; starting its tasks |
 //! | `archive` | reads the log for the archiver, and replays it |
 //! | `peer_server.rs` | serves the connections of the other members |
+//! | `clients` | reports subscribers to the leader, and asks the other members about their clients |
 //! | `shards` | moves slots between the groups of a store, and relays their messages |
 //! | `group` | founding, membership, elections, rebuilding a member, status |
 //! | `execution` | rounds on the leader, forwarding on a follower, confirmation of reads |
 //! | `node.rs` | the running openraft node |
+//! | `subscribers.rs` | the leader's counts of subscribers |
 //! | `peers` | messages between members, connections, probes |
 //! | `requests` | the queue between the threads of clients and the Raft thread |
 //! | `panics.rs` | makes a panic on the Raft thread fatal |
@@ -51,6 +53,14 @@
 //! with a write in progress is queued behind that write. Scans and backups read the store of the member that receives
 //! them.
 //!
+//! A follower sends reads with its term. If the leader serves in that term, and both members are a majority, the leader
+//! needs no heartbeat. Most forwarded reads get no receipt, so their values stay out of the log.
+//!
+//! # Subscribers
+//!
+//! Each member reports the numbers of its subscribers to the leader, which keeps them in memory and returns its position
+//! in the log. A subscription gets the messages between the positions of its two reports.
+//!
 //! # Log and snapshots
 //!
 //! Only the log and the vote are fsynced for a request. The store records the last applied entry with its data, and a
@@ -78,6 +88,7 @@
 
 mod archive;
 mod base;
+mod clients;
 #[cfg(test)]
 mod compatibility;
 mod execution;
@@ -95,6 +106,7 @@ mod shards;
 #[cfg(test)]
 mod simulation;
 mod storage;
+mod subscribers;
 
 #[doc(hidden)]
 pub use archive::key::{KeyChange, KeyFilter};

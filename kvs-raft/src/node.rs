@@ -30,6 +30,7 @@ use crate::storage::local_state::LocalState;
 use crate::storage::log::RaftLog;
 use crate::storage::state::State;
 use crate::storage::types::{Types, Vote};
+use crate::subscribers::SubscriberCounts;
 
 /// The usual timeouts have room for an entry of this size.
 const LARGE_ENTRY_BYTES: usize = 4 * 1024 * 1024;
@@ -44,6 +45,10 @@ pub(crate) struct Node {
     pub(crate) forwarded: Arc<()>,
     /// For each member, the outbox of its last connection for forwarded requests. Only that connection is valid.
     pub(crate) forwarders: Mutex<BTreeMap<u64, Weak<Outbox>>>,
+    /// On the leader, the subscribers of all members.
+    pub(crate) subscribers: Arc<SubscriberCounts>,
+    /// Held from the start of a round until its entry is appended, and while `subscribers` takes a report.
+    pub(crate) round_lock: tokio::sync::Mutex<()>,
     pub(crate) started_at: Instant,
     /// The number of new terms since the start.
     pub(crate) elections: AtomicU64,
@@ -90,6 +95,7 @@ impl Node {
         let peers = Peers { network: Arc::clone(&network), own: Arc::clone(&own) };
         let raft = Raft::new(store.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
         own.metrics.get_or_init(|| raft.metrics());
+        let subscribers = Arc::new(SubscriberCounts::new(Arc::clone(&store.feed)));
         Ok(Arc::new(Self {
             raft,
             frontend,
@@ -97,6 +103,8 @@ impl Node {
             network,
             forwarded: Arc::default(),
             forwarders: Mutex::default(),
+            subscribers,
+            round_lock: tokio::sync::Mutex::default(),
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
             requested_term: AtomicU64::new(0),

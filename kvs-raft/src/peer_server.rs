@@ -2,7 +2,7 @@
 //! forwarded client operations, and writes received snapshots to disk.
 //!
 //! Invariants:
-//! * the requests of one connection start in order, and their responses are sent in order;
+//! * the requests of one connection start in order, and their responses are sent in order, except those of reads;
 //! * a member that has lost acknowledged entries fails at the first request of its leader, and acknowledges nothing more;
 //! * an entry or an operation that this member does not know never reaches the log.
 
@@ -26,6 +26,8 @@ use tokio::sync::mpsc;
 
 use crate::base::platform::{Listener, Stream};
 use crate::base::tasks::{sleep, spawn, timeout};
+use crate::clients::{counting, questions};
+use crate::execution::remote_reads::RemoteReads;
 use crate::execution::remote_scan;
 use crate::execution::submit::{Permit, prepare, submit};
 use crate::group::election::may_vote_for;
@@ -82,6 +84,8 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     });
     // The message that was read after a series of forwarded ones.
     let mut ahead = None;
+    let mut remote_reads: Option<RemoteReads> = None;
+    let mut registration = None;
     while let Some(request) = match ahead.take() {
         Some(read) => read?,
         None => read_message(&mut reader, &mut line).await?,
@@ -131,6 +135,20 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 node.own.followers.hurry(follower, node.own.timing.silence());
                 once(ready(Response::Done)).boxed()
             }
+            Request::Read(reads) => {
+                let is_first = remote_reads.is_none();
+                let remote_reads = remote_reads.get_or_insert_default();
+                remote_reads.serve(reads, node, read_program);
+                if !is_first {
+                    continue;
+                }
+                remote_reads.responses().boxed()
+            }
+            Request::Subscribers(report) => match counting::count(node, &mut registration, report).await {
+                Ok(position) => once(ready(Response::Position(position))).boxed(),
+                Err(cause) => refuse(cause),
+            },
+            Request::Ask { question, until } => start(questions::answer(Arc::clone(node), question, until)),
             Request::Scan(scan) => start(remote_scan::serve(Arc::clone(node), scan)),
             Request::Submit(texts) => {
                 let mut messages = vec![texts];

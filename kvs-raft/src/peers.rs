@@ -1,5 +1,5 @@
 //! Defines the messages between members, and reads and writes them as lines of JSON over TCP. Each request gets one
-//! response, and the responses are sent in the order of the requests.
+//! response, and the responses are sent in the order of the requests. [`Request::Read`] is the exception.
 
 pub(crate) mod client;
 pub(crate) mod connection;
@@ -16,6 +16,7 @@ mod pacer;
 pub(crate) mod page;
 mod probe;
 pub(crate) mod raft_messages;
+mod read_link;
 mod route;
 pub(crate) mod secure;
 pub(crate) mod shard_messages;
@@ -23,6 +24,7 @@ pub(crate) mod snapshot;
 
 use std::io;
 
+use kvs_engine::feed::Subject;
 use openraft::alias::SnapshotMetaOf;
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteResponse};
 use serde::de::DeserializeOwned;
@@ -30,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::storage::types::{Types, Vote};
+use crate::storage::types::{EntryId, Types, Vote};
 use crate::storage::wire_result::WireResult;
 use hello::{Hello, Lead};
 use page::{WirePage, WireScan};
@@ -70,6 +72,15 @@ pub(crate) enum Request {
     },
     /// The operations and programs that a member forwards to the leader.
     Submit(Vec<Box<RawValue>>),
+    /// Reads of a follower's clients. After the first such request, the connection carries only reads and their results.
+    Read(Reads),
+    /// The subscribers of a member. They count until the connection ends.
+    Subscribers(SubscriberReport),
+    /// A question about the receiver's clients. It is void after `until`, in milliseconds of the store's clock.
+    Ask {
+        question: String,
+        until: u64,
+    },
     /// The follower with this node id has listeners, and needs the entries and commits of the next second at once.
     Listen(u64),
     /// The next page of a scan that began on the receiver.
@@ -89,10 +100,37 @@ pub(crate) enum Response {
     Submit(Vec<WireResult>),
     /// The first results of a `Submit` request. Further responses follow for the others.
     Part(Vec<WireResult>),
+    /// Some results of `Read` requests, each with the number of its read on the connection.
+    Read(Vec<(u64, WireResult)>),
+    /// The last entry whose round has not counted the reported subscribers.
+    Position(EntryId),
+    Answer(String),
     Page(WirePage),
     Shard(Box<Answer>),
     /// The member is not the leader, or is stopping.
     Refused(String),
+}
+
+/// The reads of clients that have no other request in flight.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Reads {
+    pub(crate) follower: u64,
+    /// The term of the follower's vote, at a time after the reads arrived.
+    pub(crate) term: u64,
+    /// The reads of each client.
+    pub(crate) clients: Vec<Vec<Box<RawValue>>>,
+}
+
+/// The numbers of a member's subscribers. The first report of a connection has all, and each later one those that have
+/// changed.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SubscriberReport {
+    pub(crate) member: u64,
+    /// The term of the member's vote, at a time after the changes.
+    pub(crate) term: u64,
+    pub(crate) counts: Vec<(Subject, usize)>,
+    /// Whether a client waits for the position, which must then be confirmed.
+    pub(crate) awaited: bool,
 }
 
 pub(crate) async fn write_line(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {

@@ -120,9 +120,10 @@ impl ReplicatedStore {
         let serve = async move {
             match start(&directory, &options, group, Timing { round_trip }, domain, shard).await {
                 Ok((node, listener)) => {
-                    let _ = sender.send(Ok(Arc::clone(&node)));
+                    let running = run(Arc::clone(&node), listener, read_program);
+                    let _ = sender.send(Ok(node));
                     // Each wake-up of the runtime's main future would cost a system call.
-                    drop(tokio::spawn(run(node, listener, read_program)).await);
+                    drop(tokio::spawn(running).await);
                 }
                 Err(error) => drop(sender.send(Err(error))),
             }

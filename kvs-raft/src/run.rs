@@ -9,10 +9,20 @@ use crate::execution::{confirm, dispatch};
 use crate::group::{election, hand_over, health, log_compaction, membership, subscribers};
 use crate::node::Node;
 use crate::requests::work::ReadProgram;
-use crate::{peer_server, shards};
+use crate::{clients, peer_server, shards};
 
 /// Serves clients and other members until the member is asked to stop.
-pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
+///
+/// The member's feed has its group when this function returns, before the result is polled.
+pub(crate) fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) -> impl Future<Output = ()> {
+    let clients = Task::spawn(clients::join(&node));
+    async move {
+        serve(node, listener, read_program).await;
+        drop(clients);
+    }
+}
+
+async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
     let tasks = [
         Task::spawn(peer_server::accept(listener, Arc::clone(&node), read_program)),
         Task::spawn(Arc::clone(&node).watch_leader()),

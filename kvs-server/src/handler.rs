@@ -17,9 +17,9 @@ mod disk_reads;
 pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
-mod own_reply;
 mod redis_info;
 pub(crate) mod server_info;
+mod watch_versions;
 pub(crate) mod write_coalescer;
 mod writes;
 
@@ -28,9 +28,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::json::{BACKUP, operation_of};
-use kvs_commands::{Batch, Channels, Request, Scope, Scripts, Value, to_outcome};
+use kvs_commands::{Batch, Channels, Clients, Request, Scope, Scripts, to_outcome};
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Completion, Outcome, PlainSet, Program as _, Work};
+use kvs_engine::{Attempt, AttemptCause, Completion, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
@@ -52,7 +52,6 @@ use disk_reads::DiskReads;
 use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
-use own_reply::with_reply;
 use server_info::ServerInfo;
 use writes::{Submission, Writes};
 
@@ -84,6 +83,8 @@ enum Next {
     Reply(Reply),
     /// The engine answers it.
     Submit(Submission),
+    /// The command has asked other members, and replies by itself.
+    Deferred,
 }
 
 impl Handler {
@@ -101,10 +102,11 @@ impl Handler {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         let group_log = server_info.read_log.clone().map(|read| GroupLog::new(&store, read));
+        let clients = Clients::new(kvs_commands::names(), server_info.shards.clone());
         Ok(Self {
             all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
             group_log,
-            waiting: Waiting::new(store.feed(), channels, server_info.metrics.engine.evicted_keys.clone()),
+            waiting: Waiting::new(store.feed(), channels, clients, server_info.metrics.engine.evicted_keys.clone()),
             key_types: KeyTypes::default(),
             writes: Writes::new(Arc::clone(&store), is_replicated),
             disk: DiskReads::new(Arc::clone(&store), Arc::clone(&scripts)),
@@ -223,6 +225,7 @@ impl Handler {
                 session.delay(move || responses.finish(number, reply));
             }
             Next::Reply(reply) => responses.finish(number, reply),
+            Next::Deferred => {}
         }
     }
 
@@ -342,6 +345,7 @@ impl Handler {
             session,
             client,
             responses,
+            deferrable: Cell::new(None),
         };
         let scripts = || Arc::clone(scripts);
         let has_open_reply = may_queue && request.has_open_reply();
@@ -352,32 +356,46 @@ impl Handler {
             expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
         }
-        // The leader's count of this member's subscribers lags, so a member counts the receivers of `PUBLISH` itself.
-        let mut receivers = None;
+        let mut watch = None;
+        let mut attempt = None;
         let batch = match request {
             Request::Command(command) if command.needs_draft() => {
-                receivers = self.writes.is_of_group().then(|| command.receivers(&waiting.channels)).flatten();
+                watch = command.asks_for_versions().then(|| command.clone());
+                attempt = command.attempt_cause().and_then(|cause| self.attempt(cause));
                 Batch::of_command(command, client.version(), scripts())
             }
             Request::Transaction(commands) => {
                 Batch::of_transaction(commands, responses.watched.take(), &host, scripts())
             }
             request => {
+                host.deferrable.set(Some(number));
+                let result = request.run(&host);
+                if host.deferrable.get().is_none() {
+                    return Next::Deferred;
+                }
                 let encode = |value| Reply::Engine(Ok(to_outcome(Ok(value), client.version())));
-                return Next::Reply(request.run(&host).map_or_else(Reply::Failed, encode));
+                return Next::Reply(result.map_or_else(Reply::Failed, encode));
             }
         };
         let mut batch = batch.with_channels(&waiting.channels).within(scope);
         batch.set_client(client.id);
+        if let Some(attempt) = attempt {
+            batch.set_attempt(attempt);
+        }
         if self.writes.is_of_group() {
             batch.attach_scripts();
         }
-        let completion = match receivers {
-            Some(count) => with_reply(responses, number, to_outcome(Ok(Value::count(count)), client.version())),
+        let completion = match watch {
+            Some(watch) => watch_versions::completion(responses, number, watch),
             None => responses.completion(number),
         };
         let (work, completion) = (Work::Program(Box::new(batch)), completion.expecting(expected_bytes));
         Next::Submit(Submission { work, completion, has_open_reply })
+    }
+
+    /// The try of a blocking command, if its client takes turns with those of other members.
+    fn attempt(&self, cause: AttemptCause) -> Option<Attempt> {
+        Some(Attempt { member: self.waiting.channels.group()?.member(), cause })
     }
 
     /// Commits if the oldest uncommitted write of this thread has waited long enough.

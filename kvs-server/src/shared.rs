@@ -51,7 +51,7 @@ impl Shared {
         metrics: Arc<Metrics>,
         commit_groups: Arc<CommitGroups>,
     ) -> Arc<Self> {
-        let shards = handler.server_info().shards.clone();
+        let resp_clients = Arc::clone(&handler.waiting().clients);
         let connections = if handler.writes.is_of_group() { Connections::of_member() } else { Connections::default() };
         Arc::new(Self {
             handler: Arc::new(handler),
@@ -66,7 +66,7 @@ impl Shared {
             unsupported: UnsupportedCommands::default(),
             unread_closed: LogThrottle::default(),
             lagged_closed: LogThrottle::default(),
-            resp_clients: Clients::new(kvs_commands::names(), shards),
+            resp_clients,
         })
     }
 

@@ -8,10 +8,10 @@ pub(crate) mod watcher;
 
 use std::sync::Arc;
 
-use kvs_commands::{ChannelFigures, Channels};
+use kvs_commands::{ChannelFigures, Channels, ClientQuery, Clients};
 use kvs_engine::Kind;
 use kvs_engine::cache::EVICTED_CHANNEL;
-use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
+use kvs_engine::feed::{Direction, Event, Feed, Listener, Subject, Subscriptions};
 use prometheus::IntCounter;
 use tokio::sync::watch;
 
@@ -21,6 +21,8 @@ use waiters::Waiters;
 pub(crate) struct Waiting {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) channels: Arc<Channels>,
+    /// The connections that use RESP, about which other members ask through the feed.
+    pub(crate) clients: Arc<Clients>,
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
     watchers: watch::Sender<u64>,
     evicted_keys: IntCounter,
@@ -37,9 +39,14 @@ pub(crate) struct WaitingFigures {
 
 impl Waiting {
     /// Begins to listen to the feed, if the engine has one.
-    pub(crate) fn new(feed: Option<Arc<Feed>>, channels: Arc<Channels>, evicted_keys: IntCounter) -> Arc<Self> {
+    pub(crate) fn new(
+        feed: Option<Arc<Feed>>,
+        channels: Arc<Channels>,
+        clients: Arc<Clients>,
+        evicted_keys: IntCounter,
+    ) -> Arc<Self> {
         let waiters = Arc::new(Waiters::new(feed.as_ref()));
-        let waiting = Arc::new(Self { waiters, channels, watchers: watch::Sender::new(0), evicted_keys });
+        let waiting = Arc::new(Self { waiters, channels, clients, watchers: watch::Sender::new(0), evicted_keys });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -100,6 +107,10 @@ impl Listener for Waiting {
         self.wake_watchers();
     }
 
+    fn begin_entry(&self, index: u64) {
+        self.channels.begin_entry(index);
+    }
+
     fn gap(&self) {
         self.waiters.wake_all();
         self.channels.report_gap();
@@ -116,5 +127,14 @@ impl Listener for Waiting {
 
     fn remote_subscriptions(&self, reports: &[Subscriptions]) {
         self.channels.follow(reports);
+    }
+
+    fn count_subject(&self, subject: &Subject, direction: Direction) {
+        self.channels.count_subject(subject, direction);
+    }
+
+    fn answer(&self, question: &str) -> Option<String> {
+        let unblock = |number, with_error| self.waiters.unblock(number, with_error);
+        Some(ClientQuery::from_json(question)?.run(&self.clients, &unblock))
     }
 }

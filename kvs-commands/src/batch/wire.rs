@@ -15,7 +15,8 @@ use super::step::Step;
 use crate::command::Command;
 use crate::lua::Script;
 use crate::scope::Scope;
-use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form, messages::NOTE};
+use crate::table::messages::{NOTE, WANTS_REMOVALS};
+use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form};
 
 /// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
 /// transaction. It refuses a whole batch that has an unknown command.
@@ -104,8 +105,9 @@ pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
                 [ATOMIC, words @ ..] | words => words,
             };
             let name = *words.first().filter(|_| db < DATABASES)?;
-            let hidden =
-                [FLUSH_KEYS, NOTE].into_iter().find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
+            let hidden = [FLUSH_KEYS, NOTE, WANTS_REMOVALS]
+                .into_iter()
+                .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
             let row = hidden.or_else(|| table::find(words).ok())?;
             Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, words)))
         }

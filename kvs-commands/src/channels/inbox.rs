@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use kvs_engine::feed::{Boundary, Direction};
 use kvs_protocol::resp::Version;
 
 use crate::limits::{MAX_HELD_MESSAGE_BYTES, MAX_LAG_BYTES};
@@ -44,6 +45,15 @@ impl Drop for Frame {
     }
 }
 
+/// How a message has reached an inbox. The default is for a message that belongs to no entry of the log.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Arrival {
+    /// The index of its entry in the log of a group.
+    pub(super) entry: u64,
+    /// Whether its subscription is about to begin or to end.
+    pub(super) is_changing: bool,
+}
+
 /// Why a subscriber has lost messages, and must be disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
@@ -63,9 +73,11 @@ pub struct Inbox {
 #[derive(Debug, Default)]
 struct State {
     frames: VecDeque<Arc<Frame>>,
+    /// During a change of the subscriptions: the messages that have arrived since its start.
+    held: Option<Vec<(Arc<Frame>, Arrival)>>,
     /// The part of the first frame that is in the connection's output, in bytes.
     written_bytes: usize,
-    /// The size of the rest of the messages in `frames`, in bytes.
+    /// The size of the rest of the messages in `frames` and in `held`, in bytes.
     queued_bytes: usize,
     /// The size of the messages that are in the connection's output, in bytes.
     unread_bytes: usize,
@@ -139,7 +151,7 @@ impl Inbox {
     }
 
     /// Adds a message, if the subscriber has the scope that it needs.
-    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope) {
+    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope, arrival: Arrival) {
         let mut state = self.lock();
         if !state.scope.covers(needed) {
             return;
@@ -150,14 +162,37 @@ impl Inbox {
         }
         if state.loss.is_none() {
             state.queued_bytes += frame.bytes.len();
-            state.frames.push_back(Arc::clone(frame));
+            match &mut state.held {
+                Some(held) => held.push((Arc::clone(frame), arrival)),
+                None => state.frames.push_back(Arc::clone(frame)),
+            }
         }
         wake(state);
     }
 
-    /// Adds a confirmation. The end of its command wakes the connection.
-    pub(super) fn push_confirmation(&self, frame: Vec<u8>) {
-        self.lock().frames.push_back(Arc::new(Frame { bytes: frame, held_bytes: None }));
+    /// Keeps further messages back until [`release`](Self::release).
+    pub(super) fn hold(&self) {
+        self.lock().held.get_or_insert_default();
+    }
+
+    /// Puts the confirmations of a change among the held messages, and drops the messages that lie outside of their
+    /// subscription. The end of the command wakes the connection.
+    pub(super) fn release(&self, direction: Direction, boundary: Boundary, confirmations: Vec<Vec<u8>>) {
+        let state = &mut *self.lock();
+        let begins = direction == Direction::Subscribe;
+        let mut later = Vec::new();
+        for (frame, Arrival { entry, is_changing }) in state.held.take().unwrap_or_default() {
+            let is_earlier = if let Boundary::After(last) = boundary { entry <= last } else { !begins };
+            if is_changing && is_earlier == begins {
+                state.queued_bytes -= frame.bytes.len();
+            } else if is_earlier {
+                state.frames.push_back(frame);
+            } else {
+                later.push(frame);
+            }
+        }
+        state.frames.extend(confirmations.into_iter().map(|bytes| Arc::new(Frame { bytes, held_bytes: None })));
+        state.frames.extend(later);
     }
 
     /// Wakes the connection for confirmations that none of its commands has caused.
@@ -175,6 +210,7 @@ impl Inbox {
     pub(super) fn clear(&self) {
         let mut state = self.lock();
         (state.frames, state.written_bytes, state.queued_bytes) = (VecDeque::new(), 0, 0);
+        state.held = None;
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -196,7 +232,7 @@ mod tests {
     fn a_message_is_held_once_and_leaves_in_pieces() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 2].map(|()| Inbox::default()));
         let frame = Frame::of_message(b"*1\r\n$4\r\nnews\r\n".to_vec(), &held_bytes);
-        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING));
+        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING, Arrival::default()));
         drop(frame);
         for inbox in &inboxes {
             assert_eq!(held_bytes.load(Ordering::Relaxed), 14);
@@ -210,10 +246,32 @@ mod tests {
     }
 
     #[test]
+    fn held_messages_are_sorted_around_the_confirmation() {
+        let written = |direction, boundary| {
+            let (held_bytes, inbox) = (Arc::default(), Inbox::default());
+            inbox.hold();
+            // The upper case is for the subscription that changes.
+            for (name, entry) in [(b'a', 7), (b'A', 7), (b'b', 8), (b'B', 8)] {
+                let arrival = Arrival { entry, is_changing: name.is_ascii_uppercase() };
+                inbox.push_message(&Frame::of_message(vec![name], &held_bytes), Scope::NOTHING, arrival);
+            }
+            inbox.release(direction, boundary, vec![b"|".to_vec()]);
+            let mut out = Vec::new();
+            inbox.write(Version::Two, 0, &mut out);
+            assert_eq!(inbox.queued_bytes(), 0);
+            String::from_utf8(out).unwrap()
+        };
+        assert_eq!(written(Direction::Subscribe, Boundary::After(7)), "a|bB");
+        assert_eq!(written(Direction::Unsubscribe, Boundary::After(7)), "aA|b");
+        assert_eq!(written(Direction::Subscribe, Boundary::Now), "|aAbB");
+        assert_eq!(written(Direction::Unsubscribe, Boundary::Now), "aAbB|");
+    }
+
+    #[test]
     fn the_subscribers_of_different_channels_share_one_limit() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 40].map(|()| Inbox::default()));
         for inbox in inboxes.iter().cycle().take(4 * inboxes.len()) {
-            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING);
+            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING, Arrival::default());
         }
         assert!(held_bytes.load(Ordering::Relaxed) <= 2 * MAX_HELD_MESSAGE_BYTES);
         assert!(inboxes.iter().all(|inbox| inbox.loss() == Some(Loss::Lag) && inbox.holds_scarce_memory()));

@@ -96,7 +96,8 @@ pub(crate) struct Setting {
     /// Copies of `choice`, which every write reads.
     is_chosen: AtomicBool,
     chosen: AtomicU16,
-    /// The subscriptions on this server that begin with [`PREFIX`], and whether another member has one.
+    /// The subscriptions that begin with [`PREFIX`] on this server, plus those that it counts as the leader. Also whether
+    /// another member has reported one in its last probe.
     pub(super) listeners: AtomicUsize,
     has_remote_listeners: AtomicBool,
 }

@@ -1,11 +1,14 @@
 //! `Subscriber` holds the subscriptions of one connection, and ends them when it is dropped.
 
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kvs_engine::feed::{Direction, SubscriptionChange};
 use kvs_protocol::resp::Version;
 
+use super::change::{Change, Later, report};
 use super::inbox::Inbox;
 use super::{Channels, Topic};
 use crate::encoding::write_value;
@@ -56,11 +59,23 @@ impl Subscriber {
 
     /// Ends all subscriptions without a confirmation, and drops the messages that were not written.
     pub fn clear(&self) {
-        for (topic, names) in TOPICS.into_iter().zip(std::mem::take(&mut *self.names())) {
-            names.iter().for_each(|name| self.channels.remove(topic, name, self.number));
+        self.reset(None);
+    }
+
+    /// Like [`clear`](Self::clear), for a command that replies when the leader has taken note of it.
+    pub(crate) fn reset(&self, later: Option<Later>) {
+        let mut subjects = Vec::new();
+        let mut names = self.names();
+        for topic in TOPICS {
+            subjects.extend(take(&mut names[topic as usize]).iter().map(|name| topic.subject(name)));
+        }
+        for subject in &subjects {
+            self.channels.end_change(subject, self.number, Direction::Unsubscribe);
         }
         self.set_bytes(0);
         self.inbox.clear();
+        let done = later.map(|later| Box::new(|boundary| later.finish(boundary)) as _);
+        report(&self.channels, SubscriptionChange { subjects, direction: Direction::Unsubscribe, done });
     }
 
     /// The number of subscriptions to channels, patterns and shard channels.
@@ -72,49 +87,69 @@ impl Subscriber {
         self.names()[topic as usize].iter().cloned().collect()
     }
 
-    /// Subscribes to each name. `command` is the first word of each confirmation.
-    pub(crate) fn subscribe(&self, command: &str, topic: Topic, wanted: &[&[u8]], version: Version) -> Result<()> {
+    /// Refuses further subscriptions that would take too much memory.
+    pub(crate) fn check_room(&self, wanted: &[&[u8]]) -> Result<()> {
         if self.bytes() + wanted.iter().map(|name| bytes_of(name)).sum::<usize>() > MAX_SUBSCRIBED_BYTES {
             return Err(Failure::too_large(format_args!(
                 "the subscriptions of a connection may take at most {MAX_SUBSCRIBED_BYTES} bytes"
             )));
         }
-        let mut names = self.names();
-        for name in wanted {
-            let is_new = names[topic as usize].insert(name.to_vec());
-            self.confirm(command, Some(name), count(&names, topic), version);
-            if is_new {
-                self.set_bytes(self.bytes() + bytes_of(name));
-                self.channels.add(topic, name, self.number, &self.inbox);
-            }
-        }
         Ok(())
     }
 
-    /// Ends the subscription to each name. Without names, ends all subscriptions of this topic.
-    pub(crate) fn unsubscribe(&self, command: &str, topic: Topic, unwanted: &[&[u8]], version: Version) {
+    /// Subscribes to each name. `command` is the first word of each confirmation.
+    pub(crate) fn subscribe(
+        &self,
+        command: &str,
+        topic: Topic,
+        wanted: &[&[u8]],
+        version: Version,
+        later: Option<Later>,
+    ) {
         let mut names = self.names();
+        let mut change = self.change(Direction::Subscribe);
+        for name in wanted {
+            if names[topic as usize].insert(name.to_vec()) {
+                self.set_bytes(self.bytes() + bytes_of(name));
+                change.subjects.push(topic.subject(name));
+            }
+            change.confirmations.push(confirmation(command, Some(name), count(&names, topic), version));
+        }
+        change.run(later);
+    }
+
+    /// Ends the subscription to each name. Without names, ends all subscriptions of this topic.
+    pub(crate) fn unsubscribe(
+        &self,
+        command: &str,
+        topic: Topic,
+        unwanted: &[&[u8]],
+        version: Version,
+        later: Option<Later>,
+    ) {
+        let mut names = self.names();
+        let mut change = self.change(Direction::Unsubscribe);
         let unwanted: Vec<Vec<u8>> = match unwanted {
             [] => names[topic as usize].iter().cloned().collect(),
             some => some.iter().map(|name| name.to_vec()).collect(),
         };
         if unwanted.is_empty() {
-            self.confirm(command, None, count(&names, topic), version);
+            change.confirmations.push(confirmation(command, None, count(&names, topic), version));
         }
         for name in &unwanted {
             if names[topic as usize].remove(name) {
-                self.channels.remove(topic, name, self.number);
                 self.set_bytes(self.bytes() - bytes_of(name));
+                change.subjects.push(topic.subject(name));
             }
-            self.confirm(command, Some(name), count(&names, topic), version);
+            change.confirmations.push(confirmation(command, Some(name), count(&names, topic), version));
         }
+        change.run(later);
     }
 
-    fn confirm(&self, command: &str, name: Option<&[u8]>, count: usize, version: Version) {
-        let words = vec![Value::bytes(command), name.map_or(Value::Nil, Value::bytes), Value::count(count)];
-        let mut frame = Vec::new();
-        write_value(&mut frame, &Value::Array(words), version);
-        self.inbox.push_confirmation(frame);
+    fn change(&self, direction: Direction) -> Change {
+        let channels = Arc::clone(&self.channels);
+        let inbox = Arc::clone(&self.inbox);
+        Change { channels, number: self.number, inbox, direction, subjects: Vec::new(), confirmations: Vec::new() }
     }
 
     fn set_bytes(&self, bytes: usize) {
@@ -132,6 +167,13 @@ impl Drop for Subscriber {
     fn drop(&mut self) {
         self.clear();
     }
+}
+
+fn confirmation(command: &str, name: Option<&[u8]>, count: usize, version: Version) -> Vec<u8> {
+    let words = vec![Value::bytes(command), name.map_or(Value::Nil, Value::bytes), Value::count(count)];
+    let mut frame = Vec::new();
+    write_value(&mut frame, &Value::Array(words), version);
+    frame
 }
 
 /// The count in a confirmation. Redis counts shard channels apart from the other subscriptions.

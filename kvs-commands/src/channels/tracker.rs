@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvs_protocol::resp::Version;
 
 use super::Channels;
-use super::inbox::{Frame, Inbox};
+use super::inbox::{Arrival, Frame, Inbox};
 use super::tracking::{Courier, Receiver};
 use crate::encoding::write_value;
 use crate::scope::Scope;
@@ -75,14 +75,14 @@ impl Courier for Channels {
         let push = |inbox: &Inbox, start: &[&[u8]], version| {
             let (words, mut frame) = (start.iter().copied().map(Value::bytes).chain([keys.clone()]), Vec::new());
             write_value(&mut frame, &Value::Array(words.collect()), version);
-            inbox.push_message(&Frame::of_message(frame, &self.held_bytes), needed);
+            inbox.push_message(&Frame::of_message(frame, &self.held_bytes), needed, Arrival::default());
         };
         match receiver {
             Receiver::Pushes(inbox) => push(inbox, &[b"invalidate"], Version::Three),
             Receiver::Subscriber(number) => {
                 let lists = self.lock();
-                let inbox = lists.channels.get(CHANNEL).and_then(|audience| audience.inboxes.get(number));
-                inbox.inspect(|inbox| push(inbox, &[b"message", CHANNEL], Version::Two));
+                let listener = lists.channels.get(CHANNEL).and_then(|audience| audience.listeners.get(number));
+                listener.inspect(|listener| push(&listener.inbox, &[b"message", CHANNEL], Version::Two));
             }
         }
     }

@@ -143,13 +143,23 @@ impl Request {
 
     /// Whether the connection may read the next request only after this one has its response. A backup, a watch and a
     /// blocking command may last long. `HELLO`, `RESET`, tracking and subscriptions change how later commands are
-    /// answered.
+    /// answered. Later commands would also pass one that waits for other members.
     #[inline]
     #[must_use]
     pub fn is_barrier(&self) -> bool {
         matches!(self, Self::Verb(Verb::Backup, _) | Self::Watch(_))
-            || matches!(self.control(), Some(Control::Hello | Control::Reset | Control::Subscribe | Control::Tracking))
+            || matches!(self.control(), Some(Control::Hello | Control::Tracking))
             || self.blocking().is_some()
+            || self.asks_members()
+            || matches!(self, Self::Command(command) if command.asks_for_versions())
+    }
+
+    /// Whether the request goes to other members by a way of its own, and so would pass earlier requests that still run.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn asks_members(&self) -> bool {
+        matches!(self, Self::Command(command) if command.row.pace == Pace::AsksMembers)
     }
 
     /// The command, if its result may be a [`Wait`](crate::Wait).

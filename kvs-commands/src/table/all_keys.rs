@@ -11,7 +11,7 @@ use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
 use crate::limits::KEYS_BYTES;
 use crate::row::Pace::AllKeys;
-use crate::row::{READ, REMOVE, Row, host_row};
+use crate::row::{READ, REMOVE, Row, group_row};
 use crate::value::{Failure, OK, Result, Value};
 
 /// What a short key takes in a reply besides its bytes.
@@ -19,14 +19,14 @@ const FRAMING_BYTES: usize = 7;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    host_row("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", -2, READ, scan, "Returns a page of the keys.")
+    group_row("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", -2, READ, scan, "Returns a page of the keys.")
         .label(Scan).pace(AllKeys),
-    host_row("keys pattern", 2, READ, keys, "Returns all keys that match a pattern.").label(Scan).pace(AllKeys),
-    host_row("randomkey", 1, READ, randomkey, "Returns a key.").label(Scan).pace(AllKeys),
-    host_row("dbsize", 1, READ, dbsize, "Returns the number of keys.").label(Count).pace(AllKeys),
-    host_row("flushdb [ASYNC | SYNC]", -1, REMOVE, flushdb, "Removes every key of the database.")
+    group_row("keys pattern", 2, READ, keys, "Returns all keys that match a pattern.").label(Scan).pace(AllKeys),
+    group_row("randomkey", 1, READ, randomkey, "Returns a key.").label(Scan).pace(AllKeys),
+    group_row("dbsize", 1, READ, dbsize, "Returns the number of keys.").label(Count).pace(AllKeys),
+    group_row("flushdb [ASYNC | SYNC]", -1, REMOVE, flushdb, "Removes every key of the database.")
         .label(Clear).pace(AllKeys),
-    host_row("flushall [ASYNC | SYNC]", -1, REMOVE, flushall, "Removes every key of all databases.")
+    group_row("flushall [ASYNC | SYNC]", -1, REMOVE, flushall, "Removes every key of all databases.")
         .label(Clear).pace(AllKeys),
 ];
 

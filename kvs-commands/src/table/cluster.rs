@@ -6,23 +6,23 @@ use super::collections::everything;
 use crate::args::Args;
 use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
-use crate::row::{INSPECT, Pace, Row, host_row, parent_row};
+use crate::row::{INSPECT, Pace, Row, group_row, parent_row};
 use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     parent_row("cluster", &[
-        host_row("cluster|countkeysinslot slot", 3, INSPECT, count_keys, "Returns the number of keys in a slot.")
+        group_row("cluster|countkeysinslot slot", 3, INSPECT, count_keys, "Returns the number of keys in a slot.")
             .pace(Pace::AllKeys),
-        host_row("cluster|getkeysinslot slot count", 4, INSPECT, keys, "Returns keys of a slot.").pace(Pace::AllKeys),
-        host_row("cluster|info", 2, INSPECT, info, "Returns the state of the shards."),
-        host_row("cluster|keyslot key", 3, INSPECT, key_slot, "Returns the slot of a key."),
-        host_row("cluster|myid", 2, INSPECT, id, "Returns the node id, which all members of a shard share."),
-        host_row("cluster|myshardid", 2, INSPECT, id, "Returns the id of the shard, which is its node id."),
-        host_row("cluster|nodes", 2, INSPECT, nodes, "Returns one line for each shard."),
-        host_row("cluster|replicas id", 3, INSPECT, replicas, "Returns nothing, because a shard appears as one node."),
-        host_row("cluster|shards", 2, INSPECT, shards, "Returns the slots and the address of each shard."),
-        host_row("cluster|slots", 2, INSPECT, slots, "Returns the address of each range of slots."),
+        group_row("cluster|getkeysinslot slot count", 4, INSPECT, keys, "Returns keys of a slot.").pace(Pace::AllKeys),
+        group_row("cluster|info", 2, INSPECT, info, "Returns the state of the shards."),
+        group_row("cluster|keyslot key", 3, INSPECT, key_slot, "Returns the slot of a key."),
+        group_row("cluster|myid", 2, INSPECT, id, "Returns the node id, which all members of a shard share."),
+        group_row("cluster|myshardid", 2, INSPECT, id, "Returns the id of the shard, which is its node id."),
+        group_row("cluster|nodes", 2, INSPECT, nodes, "Returns one line for each shard."),
+        group_row("cluster|replicas id", 3, INSPECT, replicas, "Returns nothing, because a shard appears as one node."),
+        group_row("cluster|shards", 2, INSPECT, shards, "Returns the slots and the address of each shard."),
+        group_row("cluster|slots", 2, INSPECT, slots, "Returns the address of each range of slots."),
     ], "Describes the shards of the store."),
 ];
 

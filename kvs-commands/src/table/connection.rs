@@ -5,26 +5,29 @@ use kvs_protocol::{ErrorCode, Token};
 
 use super::clients::checked_name;
 use super::info::REDIS_VERSION;
+use super::messages::reply_later;
 use crate::args::{Args, integer, lower, quoted};
 use crate::host::Host;
 use crate::label::Label;
-use crate::row::{Control, OPEN, Row, Run, host_row};
+use crate::row::{Control, Coverage, OPEN, Pace, Row, Run, connection_row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    Row::new("ping [message]", -1, OPEN, Run::Pure(ping), "Returns PONG, or the given message."),
+    Row::new("ping [message]", -1, OPEN, Run::Pure(ping), "Returns PONG, or the given message.")
+        .covers(Coverage::Connection),
     Row::new("echo message", 2, OPEN, Run::Pure(|mut args| Ok(Value::bytes(args.word()))),
-        "Returns the given message."),
-    host_row("hello [version [AUTH user token] [SETNAME name]]", -1, OPEN, hello,
+        "Returns the given message.").covers(Coverage::Connection),
+    connection_row("hello [version [AUTH user token] [SETNAME name]]", -1, OPEN, hello,
         "Selects version 2 or 3 of the protocol.").control(Control::Hello),
-    host_row("auth [user] token", -2, OPEN, auth, "Authenticates the connection.")
+    connection_row("auth [user] token", -2, OPEN, auth, "Authenticates the connection.")
         .control(Control::Auth).label(Label::Auth),
-    host_row("select database", 2, OPEN, ok, "Selects a database from 0 to 15.").control(Control::Select),
-    host_row("reset", 1, OPEN, reset, "Resets the state of the connection.").control(Control::Reset),
-    host_row("quit", -1, OPEN, ok, "Closes the connection.").control(Control::Quit),
-    host_row("readonly", 1, OPEN, ok, "Has no effect, because every member accepts every command."),
-    host_row("readwrite", 1, OPEN, ok, "Has no effect, because every member accepts every command."),
+    connection_row("select database", 2, OPEN, ok, "Selects a database from 0 to 15.").control(Control::Select),
+    connection_row("reset", 1, OPEN, reset, "Resets the state of the connection.")
+        .control(Control::Reset).pace(Pace::AsksMembers),
+    connection_row("quit", -1, OPEN, ok, "Closes the connection.").control(Control::Quit),
+    connection_row("readonly", 1, OPEN, ok, "Has no effect, because every member accepts every command."),
+    connection_row("readwrite", 1, OPEN, ok, "Has no effect, because every member accepts every command."),
 ];
 
 /// The error that Redis 7 returns if a client sends a password but none is configured. The text must match exactly,
@@ -110,9 +113,12 @@ fn authenticate(host: &dyn Host, user: Option<&[u8]>, password: &[u8]) -> Result
 /// `RESET`. The client stays authenticated.
 fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     host.unwatch();
-    host.client().subscriber().inspect(|subscriber| subscriber.clear());
     host.client().end_tracking();
     host.client().set_version(Version::Two);
     host.client().names().connection.clear();
-    Ok(Value::status("RESET"))
+    let reply = Value::status("RESET");
+    if let Some(subscriber) = host.client().subscriber() {
+        subscriber.reset(reply_later(host, reply.clone()));
+    }
+    Ok(reply)
 }

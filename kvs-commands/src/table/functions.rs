@@ -6,7 +6,7 @@ use crate::args::Args;
 use crate::draft::Draft;
 use crate::libraries::{Function, Libraries};
 use crate::payload::{Reader, Writer, damaged};
-use crate::row::{INSPECT, LOAD, MANAGE, READ_SCRIPT, Row, SCRIPT, UNLOAD, host_row, parent_row, row};
+use crate::row::{INSPECT, LOAD, MANAGE, READ_SCRIPT, Row, SCRIPT, UNLOAD, group_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 /// The first word of a payload with libraries.
@@ -26,7 +26,7 @@ pub(super) const ROWS: &[Row] = &[
         row("function|restore payload [FLUSH | APPEND | REPLACE]", -3, LOAD, ANY_KEY, restore,
             "Stores the libraries of a payload."),
         row("function|stats", 2, INSPECT, ANY_KEY, stats, "Counts the libraries and the functions."),
-        host_row("function|kill", 2, MANAGE, kill, "Fails, because a function ends at its time limit."),
+        group_row("function|kill", 2, MANAGE, kill, "Fails, because a function ends at its time limit."),
     ], "Manages the libraries of functions."),
 ];
 

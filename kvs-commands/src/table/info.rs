@@ -4,13 +4,13 @@ use kvs_engine::database::DatabaseStats;
 
 use crate::args::{Args, lower};
 use crate::host::{Host, Section};
-use crate::row::{INSPECT, Pace, Row, host_row};
+use crate::row::{INSPECT, Pace, Row, member_row};
 use crate::scope::Scope;
 use crate::value::{Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    host_row("info [section]...", -1, INSPECT, info, "Returns information about the server.")
+    member_row("info [section]...", -1, INSPECT, info, "Returns information about the server.")
         .pace(Pace::AllKeysWith("keyspace")),
 ];
 

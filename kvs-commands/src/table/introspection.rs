@@ -2,7 +2,7 @@
 
 use crate::args::{Args, Keys, lower};
 use crate::named_keys::{self, Movable};
-use crate::row::{Family, OPEN, Row, Run};
+use crate::row::{Coverage, Family, OPEN, Row, Run};
 use crate::syntax;
 use crate::value::{Failure, Result, Value};
 
@@ -12,20 +12,30 @@ type Table<'a> = &'a [Family];
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[Row {
     subcommands: &[
-        Row::new("command|count", 2, OPEN, Run::Table(count), "Returns the number of commands."),
-        Row::new("command|docs [name]...", -2, OPEN, Run::Table(docs),
+        table_row("command|count", 2, count, "Returns the number of commands."),
+        table_row("command|docs [name]...", -2, docs,
             "Returns the help of commands."),
-        Row::new("command|getkeys command [word]...", -3, OPEN, Run::Table(get_keys),
+        table_row("command|getkeys command [word]...", -3, get_keys,
             "Returns the keys among the words of a command."),
-        Row::new("command|info [name]...", -2, OPEN, Run::Table(info),
+        table_row("command|info [name]...", -2, info,
             "Returns the arity, flags and keys of commands."),
-        Row::new("command|list", 2, OPEN, Run::Table(list), "Returns the names of the commands."),
+        table_row("command|list", 2, list, "Returns the names of the commands."),
     ],
-    ..Row::new("command", -1, OPEN, Run::Table(info), "Returns information about the commands.")
+    ..table_row("command", -1, info, "Returns information about the commands.")
 }];
 
 fn rows(table: Table) -> impl Iterator<Item = &'static Row> {
     table.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// Declares a command that describes the table, which all members share.
+const fn table_row(
+    usage: &'static str,
+    arity: i64,
+    run: fn(&[Family], Args) -> Result<Value>,
+    summary: &'static str,
+) -> Row {
+    Row::new(usage, arity, OPEN, Run::Table(run), summary).covers(Coverage::Group)
 }
 
 /// The row of a command, or of a subcommand such as `client|list`.

@@ -7,11 +7,13 @@ use kvs_protocol::channels::HIDDEN;
 use crate::args::{Args, NO_KEY};
 use crate::channels::Channels;
 use crate::channels::Topic::{self, Channel, Pattern, Shard};
+use crate::channels::change::Later;
 use crate::draft::Draft;
+use crate::encoding::to_outcome;
 use crate::host::Host;
 use crate::label::Label;
 use crate::row::Control::Subscribe;
-use crate::row::{INSPECT, OPEN, PUBLISH, Row, Run, host_row, parent_row, row};
+use crate::row::{Coverage, INSPECT, OPEN, PUBLISH, Pace, Row, Run, group_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -38,6 +40,16 @@ pub(super) const ROWS: &[Row] = &[
 /// Publishes a note of the server on a reserved channel. Clients can't send it.
 pub(crate) const NOTE: &Row = &row("note channel message", 3, PUBLISH, NO_KEY, note, "Writes a note into the log.");
 
+/// Returns whether a subscriber on any member may wait for the notification `del`. Clients can't send it.
+pub(crate) const WANTS_REMOVALS: &Row = &row(
+    "wantsremovals",
+    1,
+    INSPECT,
+    NO_KEY,
+    |draft, _| Ok(Value::flag(draft.notified.has(b'g'))),
+    "Returns whether removals cause notifications.",
+);
+
 /// `PING` of a subscriber in RESP2. Its reply has the shape of a message.
 const SUBSCRIBER_PING: &Row = &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.");
 
@@ -47,7 +59,7 @@ const fn inspection(
     run: fn(&Channels, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    Row::new(usage, arity, INSPECT, Run::Channels(run), summary)
+    Row::new(usage, arity, INSPECT, Run::Channels(run), summary).covers(Coverage::Group)
 }
 
 const fn subscription(
@@ -56,7 +68,7 @@ const fn subscription(
     run: fn(&dyn Host, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    host_row(usage, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping)
+    group_row(usage, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping).pace(Pace::AsksMembers)
 }
 
 /// The row that runs for a subscriber in RESP2. Such a client can't tell other replies from messages.
@@ -112,15 +124,24 @@ fn subscribe(host: &dyn Host, mut args: Args) -> Result<Value> {
     if let Some(shards) = client.shards().filter(|_| topic == Shard) {
         names.iter().try_for_each(|name| shards.check_owner(name))?;
     }
-    client.subscriber_of(host.channels()).subscribe(args.command, topic, names, client.version())?;
+    let subscriber = client.subscriber_of(host.channels());
+    subscriber.check_room(names)?;
+    subscriber.subscribe(args.command, topic, names, client.version(), reply_later(host, OK));
     Ok(OK)
 }
 
 /// `UNSUBSCRIBE [channel ...]`, `PUNSUBSCRIBE` and `SUNSUBSCRIBE`.
 fn unsubscribe(host: &dyn Host, args: Args) -> Result<Value> {
     let (client, topic) = (host.client(), topic_of(args.command));
-    client.subscriber_of(host.channels()).unsubscribe(args.command, topic, args.rest(), client.version());
+    let subscriber = client.subscriber_of(host.channels());
+    subscriber.unsubscribe(args.command, topic, args.rest(), client.version(), reply_later(host, OK));
     Ok(OK)
+}
+
+/// Lets the running command wait until the leader has counted its subscriptions; `None` if it must reply at once.
+pub(super) fn reply_later(host: &dyn Host, reply: Value) -> Option<Later> {
+    host.channels().group()?;
+    Some(Later { completion: host.defer()?, reply: to_outcome(Ok(reply), host.client().version()) })
 }
 
 /// `PUBSUB CHANNELS [pattern]` and `PUBSUB SHARDCHANNELS`.

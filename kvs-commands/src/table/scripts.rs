@@ -10,7 +10,7 @@ use crate::args::{Args, Keys, NO_KEY};
 use crate::draft::{Caller, Draft};
 use crate::host::Host;
 use crate::lua::{Script, Scripts};
-use crate::row::{INSPECT, MANAGE, READ_SCRIPT, Row, SCRIPT, host_row, parent_row, row};
+use crate::row::{INSPECT, MANAGE, READ_SCRIPT, Row, SCRIPT, group_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 pub(super) const ANY_KEY: Keys = NO_KEY.and_computed();
@@ -33,7 +33,7 @@ pub(super) const ROWS: &[Row] = &[
         row("script|load script", 3, INSPECT, NO_KEY, load, "Adds a script to the cache; returns its SHA-1."),
         row("script|exists sha1...", -3, INSPECT, NO_KEY, exists, "Returns which scripts are cached."),
         row("script|flush [ASYNC | SYNC]", -2, MANAGE, NO_KEY, flush, "Empties the cache."),
-        host_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
+        group_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
     ], "Manages the cache of scripts."),
 ];
 

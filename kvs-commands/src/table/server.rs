@@ -7,26 +7,28 @@ use kvs_protocol::resp::Pattern;
 use crate::args::Args;
 use crate::channels::notifications::Classes;
 use crate::host::{Host, SlowEntry};
-use crate::row::{INSPECT, MANAGE, OPEN, Pace, Row, Run, host_row, parent_row};
+use crate::row::{Coverage, INSPECT, MANAGE, OPEN, Pace, Row, Run, group_row, member_row, parent_row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    Row::new("time", 1, OPEN, Run::Pure(time), "Returns the server's time in seconds and microseconds."),
-    host_row("wait replicas timeout", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
-    host_row("waitaof local replicas timeout", 4, INSPECT, wait_for_disks,
+    Row::new("time", 1, OPEN, Run::Pure(time), "Returns the server's time in seconds and microseconds.")
+        .covers(Coverage::Member),
+    group_row("wait replicas timeout", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
+    group_row("waitaof local replicas timeout", 4, INSPECT, wait_for_disks,
         "Returns whether this server, and how many replicas, have every acknowledged write on their disks."),
-    Row::new("role", 1, INSPECT, Run::Pure(role), "Returns the role master, because every member accepts writes."),
+    Row::new("role", 1, INSPECT, Run::Pure(role), "Returns the role master, because every member accepts writes.")
+        .covers(Coverage::Group),
     parent_row("config", &[
-        host_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
-        host_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats."),
-        host_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
+        group_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
+        member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats."),
+        group_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
             .pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
-        host_row("slowlog|get [count]", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
-        host_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them."),
-        host_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log."),
+        member_row("slowlog|get [count]", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
+        member_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them."),
+        member_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log."),
     ], "Reads the slow log."),
 ];
 

@@ -1,19 +1,22 @@
 //! Declares the commands of transactions. The session queues the commands between MULTI and EXEC, and a batch runs them.
 
+use kvs_engine::version_of;
+
 use crate::args::{ALL_KEYS, Args};
+use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
-use crate::row::{Control, OPEN, Pace, READ, Row, host_row};
+use crate::row::{Control, OPEN, READ, Row, connection_row, group_row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    host_row("multi", 1, OPEN, |_, _| Ok(OK), "Begins a transaction.").control(Control::Multi),
-    host_row("exec", 1, OPEN, aborted_exec, "Runs the queued commands atomically.").control(Control::Exec),
-    host_row("discard", 1, OPEN, unwatch, "Drops the queued commands.").control(Control::Discard),
-    Row { keys: ALL_KEYS, ..host_row("watch key...", -2, READ, watch, "Aborts the next transaction if a key changes.") }
-        .control(Control::Watch).label(Label::Transaction).pace(Pace::NeedsLeader),
-    host_row("unwatch", 1, OPEN, unwatch, "Stops watching all keys."),
+    connection_row("multi", 1, OPEN, |_, _| Ok(OK), "Begins a transaction.").control(Control::Multi),
+    connection_row("exec", 1, OPEN, aborted_exec, "Runs the queued commands atomically.").control(Control::Exec),
+    connection_row("discard", 1, OPEN, unwatch, "Drops the queued commands.").control(Control::Discard),
+    Row { keys: ALL_KEYS, ..group_row("watch key...", -2, READ, watch, "Aborts the next transaction if a key changes.") }
+        .control(Control::Watch).label(Label::Transaction),
+    connection_row("unwatch", 1, OPEN, unwatch, "Stops watching all keys."),
 ];
 
 /// `EXEC` after a command of the transaction was refused.
@@ -26,6 +29,21 @@ fn aborted_exec(host: &dyn Host, _: Args) -> Result<Value> {
 fn watch(host: &dyn Host, args: Args) -> Result<Value> {
     args.keys().try_for_each(|key| host.watch(key.stored()))?;
     Ok(OK)
+}
+
+/// `WATCH` on the leader of a group. The client's member gets a line with the versions of the keys, and replies itself.
+pub(crate) fn versions(draft: &mut Draft, args: Args) -> Result<Value> {
+    let mut versions = Vec::new();
+    for key in args.keys() {
+        versions.push(version_of(draft.get(&key)?.as_ref()).to_string());
+    }
+    Ok(Value::Status(versions.join(" ").into()))
+}
+
+/// Reads the encoded reply of [`versions`].
+pub(crate) fn read_versions(reply: &[u8]) -> Option<Vec<u64>> {
+    let line = str::from_utf8(reply).ok()?.strip_prefix('+')?;
+    line.split_ascii_whitespace().map(|version| version.parse().ok()).collect()
 }
 
 /// `UNWATCH` and `DISCARD`.

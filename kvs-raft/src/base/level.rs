@@ -11,11 +11,12 @@
 //! | 7 | raw entries; requests of other shards |
 //! | 8 | forwarded programs name their client; `put` of a collection with a journal |
 //! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
+//! | 10 | reads without receipts; the leader counts subscribers, and lets blocked clients take turns; questions about clients |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 9;
+pub(crate) const LEVEL: u32 = 10;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -41,6 +42,9 @@ pub(crate) const LISTEN_LEVEL: u32 = 9;
 
 /// The level from which a member obeys a seal.
 pub(crate) const SEAL_LEVEL: u32 = 9;
+
+/// The level from which the members serve their clients as one server would.
+pub(crate) const ONE_SERVER_LEVEL: u32 = 10;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

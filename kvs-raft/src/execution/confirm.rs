@@ -18,7 +18,7 @@ use crate::base::tasks::{Instant, sleep, timeout};
 use crate::node::{Leader, Node};
 use crate::peers::raft_messages::Appended;
 use crate::peers::{Request, Response};
-use crate::storage::types::{Types, Vote};
+use crate::storage::types::{Membership, Types, Vote};
 
 /// How long the fastest majority has to respond, before the other voters are asked too.
 const HEAD_START: Duration = Duration::from_millis(2);
@@ -31,6 +31,19 @@ pub(crate) async fn confirm_reads(node: Arc<Node>) {
         let confirmed_term = confirmer.confirm().await;
         confirmations.into_iter().for_each(|report| report(confirmed_term));
     }
+}
+
+/// Whether the request of a follower confirms this leader without a heartbeat. The follower has read `term` from its vote
+/// after its client's request arrived. If both members are a majority, a newer leader would have needed one of their votes.
+pub(crate) fn is_confirmed_by(node: &Node, follower: u64, term: u64) -> bool {
+    let pair = BTreeSet::from([*node.raft.node_id(), follower]);
+    let is_pair_enough = is_majority(node.raft.metrics().borrow_watched().membership_config.membership(), &pair);
+    is_pair_enough && node.frontend.serving_term() == Some(term) && node.local().term() == term
+}
+
+/// A joint membership needs a majority of each of its parts.
+fn is_majority(members: &Membership, some: &BTreeSet<u64>) -> bool {
+    members.get_joint_config().iter().all(|voters| voters.intersection(some).count() > voters.len() / 2)
 }
 
 /// Asks no more voters than a majority needs, as long as they respond quickly.
@@ -60,13 +73,12 @@ impl Confirmer<'_> {
         (self.node.local().term() == term).then_some(term)
     }
 
-    /// The first majority that accepts a heartbeat. A joint membership needs a majority of each of its parts.
+    /// The first majority that accepts a heartbeat.
     async fn find_majority(&self, metrics: &RaftMetrics<Types>) -> Option<BTreeSet<u64>> {
         let (members, mut accepted) = (metrics.membership_config.membership(), BTreeSet::from([metrics.id]));
         let others = members.voter_ids().filter(|voter| *voter != metrics.id);
         let mut responses: FuturesUnordered<_> = others.map(|voter| self.ask(voter, metrics)).collect();
-        while members.get_joint_config().iter().any(|voters| voters.intersection(&accepted).count() <= voters.len() / 2)
-        {
+        while !is_majority(members, &accepted) {
             match responses.next().await? {
                 Some((voter, Response::Append(Appended::Success))) => drop(accepted.insert(voter)),
                 Some((_, Response::Append(Appended::HigherVote(_)))) => return None,

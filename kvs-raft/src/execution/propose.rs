@@ -3,7 +3,8 @@
 //! Invariants:
 //! * an entry is appended only in the term in which its round began. Raft commits a prefix of the entries of a term, so
 //!   no round takes effect without the rounds whose effects it has read;
-//! * the next round begins only when openraft has appended or refused the entry. It never reads a refused effect.
+//! * the next round begins only when openraft has appended or refused the entry. It never reads a refused effect;
+//! * the counts of subscribers don't change between the start of a round and the append of its entry.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use openraft::raft::ClientWriteResult;
 
 use crate::base::platform;
 use crate::base::tasks::Instant;
+use crate::execution::awaited_reports::AwaitedReports;
 use crate::execution::overlay::Overlay;
 use crate::execution::round::Round;
 use crate::node::Node;
@@ -40,11 +42,12 @@ pub(crate) struct Proposer {
     was_quick: bool,
     /// The term in which this leader has appended a seal.
     sealed_in: Option<u64>,
+    reports: AwaitedReports,
 }
 
 impl Proposer {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, overlay: Overlay::default(), was_quick: true, sealed_in: None }
+        Self { node, overlay: Overlay::default(), was_quick: true, sealed_in: None, reports: AwaitedReports::default() }
     }
 
     /// The size of the entries that wait to be applied, as of the last round.
@@ -65,6 +68,12 @@ impl Proposer {
         if self.sealed_in == Some(term) && ownership.sealed_for().is_none() {
             return Err(batch);
         }
+        let counts_subscribers = |work: &Work| matches!(work, Work::Program(program) if program.counts_subscribers());
+        if self.reports.are_missing(&self.node, term) && batch.requests().any(counts_subscribers) {
+            return Err(batch);
+        }
+        let node = Arc::clone(&self.node);
+        let _fixed_counts = node.round_lock.lock().await;
         let Some(_turn) = ownership.turn.try_lock().ok().filter(|_| !self.overlay.is_full()) else { return Err(batch) };
         let (mut batch, round) = self.run(batch).await;
         self.was_quick = round.as_ref().is_ok_and(|round| round.took < QUICK_TIME);
@@ -118,13 +127,14 @@ impl Proposer {
     }
 
     /// Whether the results of a round must wait for a log entry. Writes that change nothing, such as pops from an empty
-    /// list, need only a confirmation of the leader, unless they may have read unapplied effects. A queued read uses
-    /// the log, because its confirmation may have failed already.
+    /// list, need only a confirmation of the leader, unless they may have read unapplied effects. A queued read of this
+    /// member uses the log, because its confirmation may have failed already.
     fn needs_entry(&self, term: u64, batch: &PendingBatch, round: &Round) -> bool {
         let is_like_direct_read = round.proposal.is_some() && round.is_empty() && self.overlay.is_empty();
         !is_like_direct_read
             || self.node.frontend.leadership.has_handed_over(term)
-            || batch.requests().any(Work::is_read_only)
+            || batch.has_local_read()
+            || round.results.iter().any(Option::is_none)
     }
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.

@@ -7,7 +7,6 @@ use futures::Stream;
 use kvs_engine::{Complete, Completion, KvsEngine as _, Work};
 use serde_json::value::RawValue;
 
-use crate::base::keys::POSITION_KEY;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::node::{Leader, Node};
@@ -19,8 +18,6 @@ use crate::requests::work::{self, ReadProgram};
 use crate::storage::wire_result::WireResult;
 
 const NOT_LEADER: &str = "this member is not the leader";
-/// A longer program is read on another thread, so that it does not delay heartbeats.
-const MAX_QUICK_PROGRAM_BYTES: usize = 64 * 1024;
 
 /// Decides until when a connection may forward requests. Its sender may give up on requests that are still unread, and
 /// send later ones by another way. The unread ones must then never run, or they would overwrite the later ones.
@@ -53,13 +50,14 @@ impl Permit {
 /// The requests of one message, ready to be submitted.
 pub(crate) struct Prepared {
     requests: Vec<kvs_engine::Result<Work>>,
+    /// For each request, whether its sender wants a receipt.
+    want_receipts: Vec<bool>,
     /// The message counts as in progress from its decoding on, so that a leader that stops still responds to it.
     forwarded: Arc<()>,
-    is_confirmed: bool,
 }
 
 /// Decodes messages, and reads the records of all their requests from the disk side by side, so that the Raft thread
-/// does not wait for the disk. If the connection has nothing but these reads, has the leader confirmed for them.
+/// does not wait for the disk.
 pub(crate) async fn prepare(
     messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
@@ -69,31 +67,21 @@ pub(crate) async fn prepare(
     let mut prepared = Vec::with_capacity(messages.len());
     for texts in messages {
         let forwarded = Arc::clone(&node.forwarded);
+        let want_receipts = texts.iter().map(|text| work::wants_receipt(text)).collect();
         let requests = decode(texts, Arc::clone(&permit.attachments), Arc::clone(read_program))
             .await
             .map_err(|error| error.to_string());
-        prepared.push(requests.map(|requests| Prepared { requests, forwarded, is_confirmed: false }));
+        prepared.push(requests.map(|requests| Prepared { requests, want_receipts, forwarded }));
     }
-    let (read, are_reads) = {
-        let requests = || prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
-        let is_direct = |work: &Work| work.is_read_only() && work.keys().is_some_and(|keys| keys != [POSITION_KEY]);
-        let read = node.frontend.store.get().disk_read_for(&mut requests().filter_map(Work::keys).flatten());
-        (read, requests().all(is_direct))
-    };
-    if let Some(read) = read {
-        platform::compute(move || read.run()).await;
-    }
-    if are_reads && permit.outbox.lane().is_some_and(|lane| lane.barriers() == 0) && node.frontend.is_confirmed().await
-    {
-        prepared.iter_mut().flatten().for_each(|message| message.is_confirmed = true);
-    }
+    let requests: Vec<_> = prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten()).collect();
+    read_from_disk(node, requests).await;
     prepared
 }
 
 /// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
 /// was submitted.
 pub(crate) fn submit(
-    Prepared { requests, forwarded, is_confirmed }: Prepared,
+    Prepared { requests, want_receipts, forwarded }: Prepared,
     node: &Node,
     permit: &mut Permit,
 ) -> Result<impl Stream<Item = Response> + use<>, String> {
@@ -105,16 +93,14 @@ pub(crate) fn submit(
     };
     let are_harmless: Vec<bool> =
         requests.iter().map(|work| work.as_ref().ok().is_none_or(Work::is_read_only)).collect();
-    for work in requests {
+    for (work, wants_receipt) in requests.into_iter().zip(want_receipts) {
         let number = permit.outbox.add();
+        let ticket = permit.outbox.ticket(number).filter(|_| wants_receipt);
         let completion = Completion::new(Arc::clone(&permit.outbox) as Arc<dyn Complete>, number);
         match work {
-            Ok(work) => node.frontend.enqueue(
-                work,
-                Origin::Forwarded(Arc::clone(&forwarding), number),
-                completion,
-                is_confirmed,
-            ),
+            Ok(work) => {
+                node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding), ticket), completion, false)
+            }
             Err(error) => completion.complete(Err(error)),
         }
     }
@@ -123,15 +109,24 @@ pub(crate) fn submit(
     Ok(futures::stream::unfold(Some(responder), |responder| async { Some(responder?.respond().await) }))
 }
 
-async fn decode(
+/// Decodes the requests of one message.
+pub(super) async fn decode(
     texts: Vec<Box<RawValue>>,
     attachments: Arc<Mutex<Attachments>>,
     read_program: ReadProgram,
 ) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
-    let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && work::is_program(text));
+    let is_slow = texts.iter().any(|text| work::is_slow_to_decode(text));
     let decode_all =
         move || texts.iter().map(|text| work::decode(text, &mut attachments.locked(), &read_program)).collect();
     if is_slow { platform::compute(decode_all).await } else { decode_all() }
+}
+
+/// Brings the records of some requests from the disk into memory.
+pub(super) async fn read_from_disk(node: &Node, requests: Vec<&Work>) {
+    let read = node.frontend.store.get().disk_read_for(&mut requests.into_iter().filter_map(Work::keys).flatten());
+    if let Some(read) = read {
+        platform::compute(move || read.run()).await;
+    }
 }
 
 /// Produces the responses to one message.

@@ -1,5 +1,5 @@
-//! Connects the feed of this member with the other members: passes their subscriptions to the feed, and tells the leader
-//! that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
+//! Connects the feed of this member with the other members: tells the feed which keyspace notifications they want, and
+//! tells the leader that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::base::tasks::{sleep, timeout};
 use crate::node::{Leader, Node};
 use crate::peers::Request;
 
-/// After this time, the subscriptions of a member that no longer responds are dropped.
+/// After this time, the report of a member that no longer responds is dropped.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until the member stops.

@@ -29,7 +29,7 @@ pub(crate) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
     /// The level of the other member.
-    pub(super) level: u32,
+    pub(crate) level: u32,
     line: Vec<u8>,
     /// The number of requests without a response.
     unanswered: usize,

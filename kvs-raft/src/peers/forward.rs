@@ -17,7 +17,8 @@ use super::in_flight::{Conversions, InFlight};
 use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
-use crate::base::level::PROGRAM_LEVEL;
+use super::read_link::ReadLink;
+use crate::base::level::{ONE_SERVER_LEVEL, PROGRAM_LEVEL};
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::base::tasks::{Task, sleep};
@@ -43,11 +44,13 @@ struct LeaderConnection {
     writer: Writer,
     attachments: Attachments,
     in_flight: Arc<Mutex<InFlight>>,
+    reads: Arc<ReadLink>,
     _receiving: Task,
 }
 
 impl Drop for LeaderConnection {
     fn drop(&mut self) {
+        self.reads.close();
         self.in_flight.locked().settle(false);
     }
 }
@@ -91,6 +94,14 @@ impl Forwarder {
                 connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
+        if connection.level >= ONE_SERVER_LEVEL {
+            let follower = self.metrics.borrow_watched().id;
+            connection.reads.send(&mut batch, follower, self.frontend.store.local.term());
+            if batch.is_empty() {
+                return Ok(());
+            }
+            batch.waive_receipts(&self.frontend.queue.open_reads);
+        }
         let (line, conversions) =
             encode(&batch, connection.level, self.frontend.store.options.limits, &mut connection.attachments);
         self.frontend.queue.requeue_after(&mut batch, conversions.len());
@@ -131,14 +142,17 @@ impl Forwarder {
             }
         };
         let (queue, receipts) = (Arc::clone(&self.frontend.queue), Arc::clone(&self.frontend.store.receipts));
+        let reads = Arc::new(ReadLink::new(Arc::clone(&queue)));
         let in_flight = Arc::new(Mutex::new(InFlight::new(queue, receipts, id)));
-        let receiving = Task::spawn(link.receive_all(reader, receipts_term, Arc::clone(&in_flight)));
+        let receiving =
+            Task::spawn(link.receive_all(reader, receipts_term, Arc::clone(&in_flight), Arc::clone(&reads)));
         Ok(LeaderConnection {
             leader,
             level,
             writer,
             attachments: Attachments::default(),
             in_flight,
+            reads,
             _receiving: receiving,
         })
     }
@@ -148,7 +162,7 @@ impl Forwarder {
 /// `level`. Returns one conversion for each of these requests.
 fn encode(batch: &PendingBatch, level: u32, limits: Limits, sent: &mut Attachments) -> (Vec<u8>, Conversions) {
     let (mut line, mut conversions) = (br#"{"submit":["#.to_vec(), Vec::new());
-    for work in batch.requests() {
+    for (work, waives_receipt) in batch.with_waivers() {
         if line.len() >= MAX_BYTES {
             break;
         }
@@ -157,7 +171,11 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits, sent: &mut Attachmen
         }
         let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
         let (adapted, conversion) = adapted.unzip();
-        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, sent, &mut line);
+        if waives_receipt {
+            work::encode_without_receipt(work, level, sent, &mut line);
+        } else {
+            work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, sent, &mut line);
+        }
         conversions.push(conversion);
     }
     line.extend_from_slice(b"]}\n");

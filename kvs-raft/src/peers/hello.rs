@@ -47,7 +47,7 @@ pub(crate) struct Hello {
     /// Only for a forwarder that has asked for receipts: the one term in which its requests can reach the log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) receipts_term: Option<u64>,
-    /// The subscriptions of the member's clients; `None` if it has no subscriber.
+    /// The keyspace notifications that the member's clients want; `None` if they want none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) subscriptions: Option<Subscriptions>,
     /// The address at which clients reach the member.

@@ -1,6 +1,7 @@
 //! `LeaderLink` opens forwarding connections to one leader, receives their responses, and finds out what became of the
 //! requests whose responses are lost.
 
+use std::future::pending;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,8 +14,10 @@ use super::connection::{Connection, Reader, receive, unexpected};
 use super::in_flight::InFlight;
 use super::local_member::LocalMember;
 use super::network::Network;
+use super::read_link::ReadLink;
 use super::{Request, Response};
 use crate::base::keys::POSITION_KEY;
+use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::{sleep, timeout};
 use crate::requests::frontend::Frontend;
@@ -41,24 +44,50 @@ impl LeaderLink {
     /// Opens a connection, which ends the permits of the earlier ones. Also returns its term, if it gets receipts.
     pub(super) async fn open(&self, receipts: Option<u64>) -> io::Result<(Connection, Option<u64>)> {
         let node = self.metrics.borrow_watched().id;
-        let mut connection = self.network.take(&self.address, self.leader).await?.keep().await?;
+        let mut connection = self.connect().await?;
         let term = timeout(self.own.timing.patience(), connection.begin_forwarding(node, receipts)).await??;
         Ok((connection, term))
     }
 
     /// Receives responses until the connection breaks or the leader is replaced. Then settles the remaining requests.
-    pub(super) async fn receive_all(self, reader: Reader, receipts_term: Option<u64>, in_flight: Arc<Mutex<InFlight>>) {
+    pub(super) async fn receive_all(
+        self,
+        reader: Reader,
+        receipts_term: Option<u64>,
+        in_flight: Arc<Mutex<InFlight>>,
+        reads: Arc<ReadLink>,
+    ) {
         tokio::select! {
             biased;
             () = self.receive(reader, receipts_term.is_some(), &in_flight) => {}
             () = self.lost(&in_flight) => {}
+            () = self.keep_open(&reads, &in_flight) => {}
         }
         in_flight.locked().is_broken = true;
+        reads.close();
         let is_settled = match receipts_term {
             Some(term) => self.await_receipts(term, &in_flight).await,
             None => false,
         };
         in_flight.locked().settle(is_settled);
+    }
+
+    /// Keeps a second connection open, for reads. Never ends.
+    async fn keep_open(&self, reads: &ReadLink, in_flight: &Mutex<InFlight>) {
+        loop {
+            match self.connect().await {
+                Ok(connection) if connection.level < ONE_SERVER_LEVEL => break,
+                Ok(connection) => drop(reads.run(connection, in_flight).await),
+                Err(_) => {}
+            }
+            reads.close();
+            sleep(LEADER_CHECK).await;
+        }
+        pending().await
+    }
+
+    async fn connect(&self) -> io::Result<Connection> {
+        self.network.take(&self.address, self.leader).await?.keep().await
     }
 
     async fn receive(&self, mut reader: Reader, has_receipts: bool, in_flight: &Mutex<InFlight>) {
@@ -79,6 +108,8 @@ impl LeaderLink {
                 return in_flight.locked().complete(results);
             }
             in_flight.locked().complete(results);
+            // A write may have waited for one of these reads.
+            queue.wake();
             queue.restart_timeouts(Duration::ZERO);
             // The leader's outbox fills meanwhile, and then holds back the requests of this member.
             while !in_flight.locked().has_memory() {

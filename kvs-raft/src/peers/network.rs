@@ -9,6 +9,7 @@ use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
 
 use kvs_protocol::status::Unreachable;
+use openraft::Instant as _;
 
 use super::hello::Hello;
 use super::local_member::LocalMember;
@@ -76,6 +77,19 @@ impl Network {
     /// The level that the member at `address` has reported last, even if it does not respond now.
     pub(crate) fn last_level(&self, address: &str) -> Option<u32> {
         self.routes.locked().get(address)?.last_contact().map(|contact| contact.hello.level())
+    }
+
+    /// Whether another member has reported a lower level last, even if it does not respond now.
+    pub(crate) fn has_level_below(&self, level: u32) -> bool {
+        self.routes.locked().values().filter_map(|route| route.last_contact()).any(|it| it.hello.level() < level)
+    }
+
+    /// The address and the id of each other member that has at least this level, and is not silent.
+    pub(crate) fn responding(&self, level: u32) -> Vec<(String, u64)> {
+        let mut contacts = self.contacts();
+        contacts
+            .retain(|_, contact| contact.hello.level() >= level && contact.at.elapsed() < self.own.timing.silence());
+        contacts.into_iter().map(|(address, contact)| (address, contact.hello.node)).collect()
     }
 
     /// The size of the smallest volume that another member has reported last, even if it does not respond now.

@@ -23,9 +23,9 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::{Instant, Task, sleep, timeout};
 use crate::storage::types::Types;
 
-/// The number of idle connections that the pool opens in advance. A new leader needs two at once: for its heartbeats
-/// and for its entries.
-const SPARE_CONNECTIONS: usize = 2;
+/// The number of idle connections that the pool opens in advance. A follower needs three at once for a new leader: to
+/// forward requests, and to report its subscribers and its listeners.
+const SPARE_CONNECTIONS: usize = 3;
 /// The pool closes further idle connections.
 const MAX_IDLE_CONNECTIONS: usize = 6;
 
@@ -184,7 +184,7 @@ const HAS_CONNECTION: &str = "only `keep` and `drop` take the connection";
 
 impl Lease {
     /// Takes the connection out of the pool for good, for a user that reads and writes it directly.
-    pub(super) async fn keep(mut self) -> io::Result<Connection> {
+    pub(crate) async fn keep(mut self) -> io::Result<Connection> {
         let patience = self.pool.own.timing.patience();
         timeout(patience, self.skip_abandoned()).await??;
         Ok(self.pooled.take().expect(HAS_CONNECTION).connection)

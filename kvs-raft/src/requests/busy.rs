@@ -99,7 +99,7 @@ impl Counters {
         matches!(self, Self::One(MULTI_KEY))
     }
 
-    fn indexes(&self) -> &[usize] {
+    pub(super) fn indexes(&self) -> &[usize] {
         match self {
             Self::One(counter) => std::slice::from_ref(counter),
             Self::Several(counters) => counters,

@@ -1,7 +1,7 @@
 //! Accepts requests from client threads. A read takes one of three ways:
 //! * on the leader, it waits until a majority has [confirmed](Frontend::confirm) the leader, and then reads the store;
 //! * otherwise, it is queued for a round, like a write;
-//! * on a follower, the queue forwards it to the leader.
+//! * on a follower, the queue forwards it to the leader, where it takes one of these two ways.
 
 use std::sync::Arc;
 
@@ -143,7 +143,7 @@ impl Frontend {
     }
 
     /// The term in which this member may read directly.
-    fn serving_term(&self) -> Option<u64> {
+    pub(crate) fn serving_term(&self) -> Option<u64> {
         let is_serving = |term: &u64| !self.leadership.has_handed_over(*term) && self.store.local.failure().is_none();
         self.leadership.leader_term().filter(is_serving)
     }

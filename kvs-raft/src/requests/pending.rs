@@ -11,7 +11,8 @@ use openraft::Instant as _;
 
 use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
-use crate::requests::busy::{BusyGuard, WrittenKeys};
+use crate::requests::busy::{BusyGuard, Counters, WrittenKeys};
+use crate::requests::open_reads::{OpenRead, OpenReads};
 use crate::requests::outbox::Outbox;
 use crate::requests::turns::{LARGE_BYTES, Turn, Turns};
 use crate::storage::receipts::{Fate, Ticket};
@@ -41,6 +42,8 @@ pub(super) struct Waiter {
     is_harmless: bool,
     /// The turn of a large request that has left the queue.
     turn: Option<Turn>,
+    /// Set while a follower forwards this read without a receipt.
+    open_read: Option<OpenRead>,
 }
 
 /// Where an operation comes from.
@@ -48,8 +51,8 @@ pub(super) struct Waiter {
 pub(crate) enum Origin {
     /// A client of this member, or the member itself.
     Local,
-    /// Another member has forwarded the operation to this member, with this number on its connection.
-    Forwarded(Arc<Forwarding>, u64),
+    /// Another member has forwarded the operation to this member, with the ticket for its receipt, if it gets one.
+    Forwarded(Arc<Forwarding>, Option<Ticket>),
 }
 
 /// A request with forwarded operations.
@@ -81,6 +84,7 @@ impl Waiter {
                 is_charged: false,
                 is_harmless: false,
                 turn: None,
+                open_read: None,
             },
         )
     }
@@ -90,19 +94,25 @@ impl Waiter {
     }
 
     /// Whether the request may leave the queue. A large one then has a turn.
-    fn may_run(&mut self, turns: &Turns) -> bool {
+    fn may_run(&mut self, turns: &Turns, open_reads: &OpenReads) -> bool {
         let bytes = self.completion.expected_bytes();
-        if !self.completion.has_memory() {
+        let follows_open_read = self.completion.lane().is_some_and(|lane| open_reads.hold(lane.id(), &self.work));
+        if follows_open_read || !self.completion.has_memory() {
             return false;
         }
         self.turn = (bytes >= LARGE_BYTES).then(|| turns.take(bytes)).flatten();
         bytes < LARGE_BYTES || self.turn.is_some()
     }
 
+    /// The lane of a client's request that only reads the keys that it names.
+    fn lane_of_plain_read(&self) -> Option<&Lane> {
+        self.completion.lane().filter(|_| is_plain_read(&self.work))
+    }
+
     fn complete(self, result: Result<Outcome>) {
         // Mark the key as idle before completing the operation, because the client may send its next request
         // immediately.
-        drop((self.busy, self.barrier, self.turn));
+        drop((self.busy, self.barrier, self.turn, self.open_read));
         self.completion.complete(match result {
             Err(Error::OutcomeUnknown) if self.is_harmless || self.work.is_read_only() => Err(Error::NoLeader),
             result => result,
@@ -111,15 +121,15 @@ impl Waiter {
 }
 
 impl PendingBatch {
-    /// Takes the first requests that need not wait for memory or for a turn.
-    pub(super) fn take_runnable(queue: &mut Lanes<Waiter>, turns: &Turns) -> Option<Self> {
+    /// Takes the first requests that need not wait for memory, for a turn or for an open read.
+    pub(super) fn take_runnable(queue: &mut Lanes<Waiter>, turns: &Turns, open_reads: &OpenReads) -> Option<Self> {
         // The size of a program is unknown until it is encoded.
         let mut bytes = 0;
         let waiters = queue.take(MAX_REQUESTS, |waiter| {
             if bytes >= MAX_BYTES {
                 return Choice::Stop;
             }
-            if !waiter.may_run(turns) {
+            if !waiter.may_run(turns, open_reads) {
                 return Choice::Hold;
             }
             bytes += if let Work::Operation(operation) = &waiter.work { operation.payload_bytes() } else { 0 };
@@ -141,10 +151,57 @@ impl PendingBatch {
         (count < self.waiters.len()).then(|| Self { waiters: self.waiters.split_off(count) })
     }
 
+    /// Moves out the requests of the clients that have only reads pending. Each client gets a batch, and its later
+    /// requests wait until that batch ends.
+    pub(crate) fn split_off_readers(&mut self, open_reads: &OpenReads) -> Vec<Self> {
+        // For each lane, its pending requests that are not plain reads of this batch.
+        let mut others = BTreeMap::new();
+        for lane in self.waiters.iter().filter_map(|(_, waiter)| waiter.lane_of_plain_read()) {
+            *others.entry(lane.id()).or_insert_with(|| lane.barriers()) -= 1;
+        }
+        let mut readers: BTreeMap<LaneId, Vec<_>> = BTreeMap::new();
+        for (place, mut waiter) in self.waiters.extract_if(.., |(place, _)| others.get(&place.lane()) == Some(&0)) {
+            waiter.open_read = Some(open_reads.begin_apart(place.lane()));
+            readers.entry(place.lane()).or_default().push((place, waiter));
+        }
+        readers.into_values().map(|waiters| Self { waiters }).collect()
+    }
+
+    /// Chooses the reads that are forwarded without a receipt: those that may run again after the later requests of
+    /// their client. A client that sends scripts keeps all receipts, because each script would wait for such a read.
+    pub(crate) fn waive_receipts(&mut self, open_reads: &OpenReads) {
+        let mut later: BTreeMap<LaneId, WrittenKeys> = BTreeMap::new();
+        let mut earlier_reads = self.waiters.iter().filter(|(_, waiter)| waiter.work.is_read_only()).count();
+        for (place, waiter) in self.waiters.iter_mut().rev() {
+            let Some(lane) = waiter.completion.lane() else { continue };
+            if Counters::of(&waiter.work).is_all() {
+                lane.record_script();
+            }
+            if earlier_reads == 0 || lane.sends_scripts() {
+                continue;
+            }
+            earlier_reads -= usize::from(waiter.work.is_read_only());
+            let later = later.entry(place.lane()).or_default();
+            if is_plain_read(&waiter.work) && !later.may_affect(&waiter.work) {
+                waiter.open_read = Some(open_reads.begin(place.lane(), &waiter.work));
+            } else {
+                later.add(&waiter.work);
+            }
+        }
+    }
+
+    /// One batch for each request.
+    pub(crate) fn into_singles(self) -> impl Iterator<Item = Self> {
+        self.waiters.into_iter().map(|waiter| Self { waiters: vec![waiter] })
+    }
+
     /// Prepares the requests for their return to the queue.
     pub(super) fn reset(&mut self) {
         for (_, waiter) in &mut self.waiters {
-            (waiter.is_harmless, waiter.turn) = (false, None);
+            waiter.is_harmless = false;
+            waiter.turn = None;
+            waiter.open_read = None;
+            waiter.barrier = waiter.completion.lane().map(Lane::barrier);
             if take(&mut waiter.is_charged) {
                 waiter.completion.refund();
             }
@@ -179,9 +236,19 @@ impl PendingBatch {
     /// The requests, each with the ticket for its receipt.
     pub(crate) fn with_tickets(&self) -> impl Iterator<Item = (&Work, Option<Ticket>)> {
         self.waiters.iter().map(|(_, Waiter { work, origin, .. })| match origin {
-            Origin::Forwarded(forwarding, number) => (work, forwarding.outbox.ticket(*number)),
+            Origin::Forwarded(_, ticket) => (work, *ticket),
             Origin::Local => (work, None),
         })
+    }
+
+    /// The requests, each with whether it [waives](Self::waive_receipts) its receipt.
+    pub(crate) fn with_waivers(&self) -> impl Iterator<Item = (&Work, bool)> {
+        self.waiters.iter().map(|(_, waiter)| (&waiter.work, waiter.open_read.is_some()))
+    }
+
+    /// Whether a read of this member has keys, and so would not be queued if the leader could serve it directly.
+    pub(crate) fn has_local_read(&self) -> bool {
+        self.waiters.iter().any(|(_, waiter)| !waiter.is_forwarded() && is_plain_read(&waiter.work))
     }
 
     pub(crate) fn requests(&self) -> impl Iterator<Item = &Work> {
@@ -259,6 +326,14 @@ impl PendingBatch {
             _ => false,
         };
         self.waiters.extract_if(.., is_refused).for_each(|(_, waiter)| waiter.complete(Err(Error::NoLeader)));
+    }
+}
+
+/// Whether a request only reads the keys that it names, and names one at least.
+fn is_plain_read(work: &Work) -> bool {
+    match work {
+        Work::Operation(_) => work.is_read_only(),
+        Work::Program(program) => program.is_read_only() && program.keys().is_some_and(|keys| !keys.is_empty()),
     }
 }
 

@@ -5,7 +5,8 @@
 //! batch completes, times out, or is requeued. The queue also holds the confirmations that wait for their heartbeat.
 //!
 //! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
-//! has no memory for their results, and behind a large request that waits for its [turn](super::turns).
+//! has no memory for their results, behind a large request that waits for its [turn](super::turns), and behind an
+//! [open read](super::open_reads).
 
 use std::collections::VecDeque;
 use std::mem::take;
@@ -22,6 +23,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::allowance;
 use crate::requests::busy::BusyKeys;
+use crate::requests::open_reads::OpenReads;
 use crate::requests::pending::{Origin, PendingBatch, SentBatch, Waiter};
 use crate::requests::turns::Turns;
 
@@ -47,6 +49,7 @@ struct State {
 pub(crate) struct Queue {
     state: Mutex<State>,
     pub(crate) busy: BusyKeys,
+    pub(crate) open_reads: OpenReads,
     batch_arrived: Notify,
     confirmation_arrived: Notify,
     /// The number of batches that were refused or given up.
@@ -127,7 +130,7 @@ impl Queue {
         loop {
             let is_empty = {
                 let state = &mut *self.state.locked();
-                let batch = PendingBatch::take_runnable(&mut state.waiting, &state.turns);
+                let batch = PendingBatch::take_runnable(&mut state.waiting, &state.turns, &self.open_reads);
                 if batch.is_some() || state.is_closed {
                     return batch;
                 }

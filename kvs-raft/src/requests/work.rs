@@ -7,18 +7,21 @@ use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
 use kvs_engine::{
-    Admission, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result, Round, Work,
-    Writing,
+    Admission, Attempt, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result,
+    Round, Work, Writing,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL};
+use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, ONE_SERVER_LEVEL};
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
+
+/// A longer program is read on another thread.
+const MAX_QUICK_PROGRAM_BYTES: usize = 64 * 1024;
 
 /// Reads a program that another member has forwarded: the inverse of [`Program::to_json`].
 #[doc(hidden)]
@@ -35,7 +38,13 @@ struct Tagged<'a> {
     client: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     attached: Vec<Attachment>,
+    /// See [`Program::attempt`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attempt: Option<Attempt>,
 }
+
+/// The start of a forwarded read that gets no receipt. The read and a closing brace follow.
+const WITHOUT_RECEIPT: &str = r#"{"read":"#;
 
 /// The keys and the time on which a round runs.
 pub(crate) struct View<'f, R, L> {
@@ -104,20 +113,43 @@ pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut V
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
             let client = program.client().filter(|_| level >= CLIENT_LEVEL);
+            let attempt = program.attempt().filter(|_| level >= ONE_SERVER_LEVEL);
             let mut attached = Vec::new();
             let program = &match level {
                 ..ATTACHMENT_LEVEL => program.to_json(),
                 _ => program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text))),
             };
-            serde_json::to_writer(to, &Tagged { program, client, attached })
+            serde_json::to_writer(to, &Tagged { program, client, attached, attempt })
         }
     };
     written.expect("keys, values and numbers can be written as JSON");
 }
 
-/// Whether `text` is the output of [`encode`] for a program.
-pub(crate) fn is_program(text: &RawValue) -> bool {
-    text.get().starts_with(r#"{"program":"#)
+/// Like [`encode`], for a read that gets no receipt.
+pub(crate) fn encode_without_receipt(read: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
+    to.extend_from_slice(WITHOUT_RECEIPT.as_bytes());
+    encode(read, level, sent, to);
+    to.push(b'}');
+}
+
+/// Whether the sender of a request wants a receipt for it.
+pub(crate) fn wants_receipt(text: &RawValue) -> bool {
+    !text.get().starts_with(WITHOUT_RECEIPT)
+}
+
+/// The output of [`encode`] within a forwarded request.
+fn unwrapped(text: &RawValue) -> &str {
+    text.get().strip_prefix(WITHOUT_RECEIPT).and_then(|rest| rest.strip_suffix('}')).unwrap_or(text.get())
+}
+
+/// Whether a forwarded request is a program.
+fn is_program(text: &RawValue) -> bool {
+    unwrapped(text).starts_with(r#"{"program":"#)
+}
+
+/// Whether decoding a request on the Raft thread could delay heartbeats.
+pub(crate) fn is_slow_to_decode(text: &RawValue) -> bool {
+    text.get().len() > MAX_QUICK_PROGRAM_BYTES && is_program(text)
 }
 
 /// The inverse of [`encode`]. The inner error is the result of a program that can't be read.
@@ -130,14 +162,17 @@ pub(crate) fn decode(
     read_program: &ReadProgram,
 ) -> serde_json::Result<Result<Work>> {
     if !is_program(text) {
-        return serde_json::from_str(text.get()).map(|operation| Ok(Work::Operation(operation)));
+        return serde_json::from_str(unwrapped(text)).map(|operation| Ok(Work::Operation(operation)));
     }
-    let Tagged { program, client, attached } = serde_json::from_str(text.get())?;
+    let Tagged { program, client, attached, attempt } = serde_json::from_str(unwrapped(text))?;
     let attached: Option<Vec<_>> = attached.into_iter().map(|attachment| received.receive(attachment)).collect();
     let attached = attached.ok_or_else(|| serde_json::Error::custom("an attachment is missing"))?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
     let work = |mut program: Box<dyn Program>| {
         client.into_iter().for_each(|client| program.set_client(client));
+        if let Some(attempt) = attempt {
+            program.set_attempt(attempt);
+        }
         attached.into_iter().for_each(|(name, text)| program.attach(name, text));
         Work::Program(program)
     };

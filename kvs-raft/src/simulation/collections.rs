@@ -41,7 +41,9 @@ impl Listener for Recorder {
     }
 
     fn subscriptions(&self) -> Subscriptions {
-        Subscriptions::new([(&b"channel"[..], 1)].into_iter(), [].into_iter())
+        let mut report = Subscriptions::default();
+        report.notifications = Some((1, "KEA".to_owned()));
+        report
     }
 }
 
@@ -225,7 +227,7 @@ fn a_pop_that_finds_nothing_needs_no_entry_and_has_a_known_outcome() {
 }
 
 #[test]
-fn members_count_the_subscribers_of_the_members_that_respond() {
+fn members_learn_the_wanted_notifications_of_the_members_that_respond() {
     with_group(3, 1, async |servers, leader| {
         let [subscribed, other] = [1, 2].map(|number| (leader + number) % 3);
         let reported = || [leader, other].map(|machine| feed(servers, machine).remote_subscriptions().to_vec());

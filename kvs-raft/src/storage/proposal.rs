@@ -101,8 +101,9 @@ impl Proposal {
 
     /// Whether this leader's followers need the entry at once, even without listeners:
     /// * it moves slots;
-    /// * it reads the position, so a scan, a `WATCH`, a backup or the archiver waits for it;
-    /// * it has a message, which a later subscriber must not receive. An eviction has one too, and its evictor waits.
+    /// * it reads the position, so a scan, a backup or the archiver waits for it;
+    /// * it has a message, which a later subscriber of an older member must not receive. An eviction has one too, and
+    ///   its evictor waits.
     pub(crate) fn is_urgent(&self) -> bool {
         self.is_urgent
     }

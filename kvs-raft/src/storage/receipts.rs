@@ -1,8 +1,9 @@
 //! Defines *receipts*, from which a follower gets the results of its forwarded requests after it has lost the leader.
 //!
 //! A follower gives each forwarding connection a random id, and both sides count its requests. An entry has the number
-//! and the result of each forwarded request that has an effect or a short result. Receipts travel as a message on a
-//! reserved shard channel. Older members find no subscriber for it, so an upgrade can be rolled back.
+//! and the result of each forwarded request that has an effect or a short result, unless it is a read for which the
+//! follower wants none. Receipts travel as a message on a reserved shard channel. Older members find no subscriber for
+//! it, so an upgrade can be rolled back.
 //!
 //! Invariant: once no request of a connection can reach the log any more, and this member has applied the log up to
 //! that point, a request without a receipt has had no effect. A snapshot skips receipts, and is the exception.

@@ -4,6 +4,7 @@
 //! Invariants:
 //! * a blocking command is a barrier, so it is the connection's last pending request;
 //! * a timeout never interrupts a try, because the try may have taken an element;
+//! * a client that has yielded an element to another member's client tries again before it times out;
 //! * each try counts as newly received, so the metrics and the slow log exclude the time of the wait.
 
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use kvs_commands::{Command, Failure, Request, Wait};
-use kvs_engine::Outcome;
+use kvs_engine::{AttemptCause, Outcome};
 use kvs_protocol::ErrorCode;
 
+use super::clock;
 use super::pipeline::Pipeline;
 use crate::responses::pending::{PendingRequest, Task};
 use crate::responses::reply::Reply;
@@ -27,6 +29,16 @@ pub(super) struct Blocking {
     registration: Option<Registration>,
     /// `None` during a try.
     parked: Option<PendingRequest>,
+    /// After a yield: when the client takes the element itself.
+    overdue_at: Option<Instant>,
+}
+
+/// A try that has got no element.
+pub(super) struct Miss {
+    pub(super) request: PendingRequest,
+    pub(super) wait: Wait,
+    /// See [`Wait::is_yield`].
+    pub(super) is_yield: bool,
 }
 
 struct Registration {
@@ -39,17 +51,23 @@ struct Registration {
 
 impl Blocking {
     pub(super) fn new(command: &Command, waiters: &Waiters) -> Box<Self> {
-        Box::new(Self { command: command.clone(), ticket: waiters.ticket(), registration: None, parked: None })
+        Box::new(Self {
+            command: command.clone(),
+            ticket: waiters.ticket(),
+            registration: None,
+            parked: None,
+            overdue_at: None,
+        })
     }
 
     /// Parks the request after a try has found nothing.
     pub(super) fn park(
         &mut self,
-        request: PendingRequest,
-        Wait { keys, timeout, otherwise, retry_with, wakes_all }: Wait,
+        Miss { request, wait, is_yield }: Miss,
         client: &Arc<kvs_commands::Client>,
         waiters: &Arc<Waiters>,
     ) {
+        let Wait { keys, timeout, otherwise, retry_with, wakes_all } = wait;
         if !retry_with.is_empty() {
             self.command = self.command.with_words(&retry_with);
         }
@@ -63,7 +81,13 @@ impl Blocking {
             let deadline = timeout.and_then(|timeout| request.received.checked_add(timeout));
             Registration { waiter, client: Arc::clone(client), deadline, otherwise }
         });
-        registration.waiter.end_turn();
+        if is_yield {
+            // Further changes must not put off this time, because the older waiter may be gone.
+            self.overdue_at.get_or_insert_with(|| clock::now() + waiters.yield_time());
+        } else {
+            self.overdue_at = None;
+            registration.waiter.end_turn();
+        }
         self.parked = Some(request);
     }
 
@@ -75,9 +99,10 @@ impl Blocking {
         self.parked.is_some()
     }
 
-    /// When the parked request times out.
+    /// When the parked request times out, or must be tried again.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.registration.as_ref().filter(|_| self.is_parked())?.deadline
+        let timeout_at = self.registration.as_ref().filter(|_| self.is_parked())?.deadline;
+        timeout_at.into_iter().chain(self.overdue_at).min()
     }
 
     /// Waits until the parked request is woken.
@@ -91,8 +116,10 @@ impl Blocking {
     pub(super) fn resume(&mut self, pipeline: &mut Pipeline, now: Instant, is_connected: impl Fn() -> bool) -> bool {
         let (Some(registration), true) = (&mut self.registration, self.parked.is_some()) else { return true };
         let unblocked = registration.waiter.unblocked();
-        let is_over = unblocked.is_some() || registration.deadline.is_some_and(|deadline| deadline <= now);
-        if !is_over && !registration.waiter.take_turn() {
+        let has_timed_out = registration.deadline.is_some_and(|deadline| deadline <= now);
+        let is_overdue = self.overdue_at.is_some_and(|at| at <= now || has_timed_out);
+        let is_over = unblocked.is_some() || has_timed_out && !is_overdue;
+        if !is_over && !registration.waiter.take_turn() && !is_overdue {
             return true;
         }
         if !is_over && !is_connected() {
@@ -101,7 +128,8 @@ impl Blocking {
         let request =
             PendingRequest { received: now, is_confirmed: None, ..self.parked.take().expect("the request is parked") };
         if !is_over {
-            pipeline.waiting.push_back((request, Task::Run(Request::Command(self.command.clone()))));
+            let cause = if is_overdue { AttemptCause::Overdue } else { AttemptCause::Woken };
+            pipeline.waiting.push_back((request, Task::Run(Request::Command(self.command.retried(cause)))));
         } else if unblocked == Some(true) {
             let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned();
             pipeline.responses.answer(request, Reply::Failed(Failure { code: ErrorCode::InvalidRequest, text }), now);

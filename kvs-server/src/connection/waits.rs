@@ -10,13 +10,14 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures::FutureExt as _;
+use kvs_commands::Loss;
 use kvs_commands::json::WATCH;
 use kvs_commands::limits::MAX_LAG_BYTES;
-use kvs_commands::{Loss, Wait};
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::blocking::Miss;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::intake::Intake;
@@ -24,7 +25,6 @@ use super::invalidations;
 use super::stalled_reader::address;
 use crate::close_reason::CloseReason;
 use crate::limits::{MESSAGE_OUTPUT_BYTES, SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
-use crate::responses::pending::PendingRequest;
 
 /// Continues the waits before the connection runs its requests. Returns the reason if it must be closed at once.
 pub(super) fn resume(
@@ -61,20 +61,15 @@ fn blocks_others(buffers: &Buffers, now: Instant) -> bool {
 }
 
 /// Updates the waits after the connection has written its responses. `blocked` is a request that has found nothing.
-pub(super) fn update(
-    client: &Client,
-    intake: &mut Intake,
-    buffers: &mut Buffers,
-    blocked: Option<(PendingRequest, Wait)>,
-) {
-    if let Some((request, wait)) = blocked {
+pub(super) fn update(client: &Client, intake: &mut Intake, buffers: &mut Buffers, blocked: Option<Miss>) {
+    if let Some(miss) = blocked {
         let resp_client = buffers.pipeline.responses.resp_client.get().expect("only Redis commands block");
         let blocking = buffers.blocking.as_mut().expect("the row of a command that blocks says so");
-        if wait.timeout.is_none() && blocking.is_consumer() {
+        if miss.wait.timeout.is_none() && blocking.is_consumer() {
             // Only the feed can tell this consumer that its stream is gone. The others notice at their next command.
             client.shared.handler.waiting().channels.keep_strings();
         }
-        blocking.park(request, wait, resp_client, &client.shared.handler.waiting().waiters);
+        blocking.park(miss, resp_client, &client.shared.handler.waiting().waiters);
     }
     let is_closing = intake.close_reason().is_some();
     if let Some(ended) = buffers.blocking.take_if(|it| buffers.pipeline.is_empty() || is_closing && it.is_parked())

@@ -11,6 +11,7 @@ use kvs_commands::{Format, Replies, Scope, Wait};
 use kvs_protocol::watch::WatchLine;
 use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
 
+use super::blocking::Miss;
 use super::client::Client;
 use super::output::Output;
 use super::pipeline::Pipeline;
@@ -81,7 +82,7 @@ impl ResponseWriter {
         pipeline: &mut Pipeline,
         room_bytes: usize,
         now: impl Fn() -> Instant,
-    ) -> Option<(PendingRequest, Wait)> {
+    ) -> Option<Miss> {
         let (mut written_at, max_turn_bytes) = (None, self.turn_bytes + room_bytes);
         while self.turn_bytes < max_turn_bytes
             && let Some((request, reply, times)) = pipeline.take_done()
@@ -95,7 +96,7 @@ impl ResponseWriter {
                 if let Reply::Engine(Ok(outcome)) = &reply
                     && let Some(wait) = Wait::of(outcome)
                 {
-                    return Some((request, wait));
+                    return Some(Miss { request, wait, is_yield: Wait::is_yield(outcome) });
                 }
                 pipeline.release(&request);
                 self.finish_resp(&request, format, times, reply, now);

@@ -46,7 +46,8 @@ impl Admission<'_> {
     #[inline]
     fn keeps_order(&self, request: &Request) -> bool {
         if self.writes.is_of_group() {
-            return !(request.is_slow(true) && self.responses.has_running());
+            let bypasses_queue = request.is_slow(true) || request.asks_members();
+            return !(bypasses_queue && self.responses.has_running());
         }
         // A request that has taken effect only changes the session, as `MULTI` does.
         if self.responses.waiting_writes() == 0 || request.has_taken_effect() {

@@ -145,16 +145,27 @@ impl AllKeys {
         peer: &Peer,
     ) -> Result<u64> {
         let _alone = self.begin_flush(Some(database), !prefix.is_empty(), peer)?;
-        self.remove_pages(database, prefix, matches)
+        // Like a loop of DEL, a removal by prefix is reported to subscribers.
+        let has_listeners = prefix.is_empty() && self.reports_removals()?;
+        self.remove_pages(database, prefix, matches, has_listeners)
     }
 
     /// Durably removes the keys of all databases.
     pub(super) fn remove_all(&self, peer: &Peer) -> Result<()> {
         let _alone = self.begin_flush(None, false, peer)?;
-        if !self.channels.reports_removals() {
+        if !self.reports_removals()? {
             return for_client(self.store.clear());
         }
-        (0..DATABASES).try_for_each(|database| self.remove_pages(database, Vec::new(), &|_| true).map(drop))
+        (0..DATABASES).try_for_each(|database| self.remove_pages(database, Vec::new(), &|_| true, true).map(drop))
+    }
+
+    /// Whether a subscriber may wait for the notification `del`. Only the leader has the newest subscribers of all members.
+    fn reports_removals(&self) -> Result<bool> {
+        if self.channels.reports_removals() || self.channels.group().is_none() {
+            return Ok(self.channels.reports_removals());
+        }
+        let (question, yes) = Batch::wants_removals();
+        Ok(for_client(run_batch(&*self.store, question.with_channels(&self.channels)))? == yes)
     }
 
     /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
@@ -191,13 +202,18 @@ impl AllKeys {
         Ok(guard)
     }
 
-    fn remove_pages(&self, database: u8, prefix: Vec<u8>, matches: &dyn Fn(&[u8]) -> bool) -> Result<u64> {
-        // Like a loop of DEL, a removal by prefix is reported to subscribers.
+    fn remove_pages(
+        &self,
+        database: u8,
+        prefix: Vec<u8>,
+        matches: &dyn Fn(&[u8]) -> bool,
+        has_listeners: bool,
+    ) -> Result<u64> {
         let (is_flush, mut count) = (prefix.is_empty(), 0);
         self.visit(database, prefix, CLEAR_BATCH_KEYS, |mut keys| {
             keys.retain(|key| matches(key));
             count += keys.len() as u64;
-            if is_flush && !keys.is_empty() && self.channels.reports_removals() {
+            if is_flush && !keys.is_empty() && (has_listeners || self.channels.reports_removals()) {
                 return self.remove_quietly(database, &keys).map(|()| true);
             }
             let remove = |key: &Vec<u8>| Mutation::Remove { key: stored_key(database, key).into_owned() };

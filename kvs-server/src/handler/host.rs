@@ -1,8 +1,10 @@
 //! Gives the Redis commands that need no draft access to their connection and to the server.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, wire_error};
+use kvs_engine::Completion;
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::MAX_PAGE_KEYS;
@@ -28,7 +30,9 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) waiting: &'a Waiting,
     pub(super) session: &'a Session,
     pub(super) client: &'a Client,
-    pub(super) responses: &'a ResponseQueue,
+    pub(super) responses: &'a Arc<ResponseQueue>,
+    /// The number of the running request, if it may [reply later](Host::defer), and has not chosen to.
+    pub(super) deferrable: Cell<Option<u64>>,
 }
 
 impl Host for ConnectionHost<'_> {
@@ -128,6 +132,10 @@ impl Host for ConnectionHost<'_> {
 
     fn is_durable(&self) -> bool {
         self.server_info.is_durable
+    }
+
+    fn defer(&self) -> Option<Completion> {
+        Some(self.responses.completion(self.deferrable.take()?))
     }
 
     fn replicas(&self) -> u64 {

@@ -12,6 +12,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use kvs_engine::Kind;
@@ -19,6 +20,8 @@ use kvs_engine::feed::Feed;
 
 /// Keys share the time of their last change by their hash. A collision only costs one needless try.
 const SLOTS: usize = 4096;
+/// The time in which a follower applies an element and its waiter tries again, besides the round trips.
+const YIELD_TIME: Duration = Duration::from_millis(25);
 
 /// The blocked clients of one server.
 #[derive(Default)]
@@ -86,6 +89,12 @@ impl Waiters {
     pub(crate) fn ticket(&self) -> Ticket {
         self.feed.upgrade().inspect(|feed| feed.expect_client());
         Ticket(self.tickets.fetch_add(1, Ordering::SeqCst) + 1)
+    }
+
+    /// How long a client that has yielded an element waits for the older waiter on another member.
+    pub(crate) fn yield_time(&self) -> Duration {
+        let group = self.feed.upgrade().and_then(|feed| feed.group());
+        YIELD_TIME + 2 * group.map(|group| group.round_trip()).unwrap_or_default()
     }
 
     /// Registers a client whose first try has found nothing in these keys.
@@ -195,8 +204,9 @@ impl Waiter {
 
     /// Uses the wake-up, if there is one. The caller must then try the command again.
     pub(crate) fn take_turn(&mut self) -> bool {
-        self.has_turn = self.signal.is_woken.swap(false, Ordering::SeqCst);
-        self.has_turn
+        let is_woken = self.signal.is_woken.swap(false, Ordering::SeqCst);
+        self.has_turn |= is_woken;
+        is_woken
     }
 
     /// Records that a try has found nothing, so nothing is left for the next waiter either.

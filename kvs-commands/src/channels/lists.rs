@@ -1,0 +1,101 @@
+//! `Lists` holds the subscribers of each channel and each pattern on one server.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use kvs_engine::feed::{Subject, Subscribers};
+use kvs_protocol::channels::SHARD;
+use kvs_protocol::resp::Pattern;
+
+use super::inbox::Inbox;
+
+#[derive(Debug, Default)]
+pub(super) struct Lists {
+    pub(super) channels: HashMap<Vec<u8>, Audience>,
+    pub(super) patterns: HashMap<Vec<u8>, Audience>,
+}
+
+/// The subscribers of one channel or pattern.
+#[derive(Debug)]
+pub(super) struct Audience {
+    /// `None` for a channel.
+    pattern: Option<Pattern>,
+    /// The subscribers, by connection number.
+    pub(super) listeners: BTreeMap<u64, Listener>,
+}
+
+/// One subscription.
+#[derive(Debug)]
+pub(super) struct Listener {
+    pub(super) inbox: Arc<Inbox>,
+    /// Whether the subscription is about to begin or to end.
+    pub(super) is_changing: bool,
+}
+
+impl Lists {
+    /// Lists a subscription as changing. Returns whether it is new.
+    pub(super) fn begin_change(&mut self, subject: &Subject, number: u64, inbox: &Arc<Inbox>) -> bool {
+        let new = || {
+            let pattern = if let Subject::Pattern(text) = subject { Pattern::new(text) } else { None };
+            Audience { pattern, listeners: BTreeMap::new() }
+        };
+        let audience = self.list_of(subject).entry(subject.name().to_vec()).or_insert_with(new);
+        audience.listeners.insert(number, Listener { inbox: Arc::clone(inbox), is_changing: true }).is_none()
+    }
+
+    /// Records that a subscription has begun, unless its connection has ended meanwhile.
+    pub(super) fn keep(&mut self, subject: &Subject, number: u64) {
+        let audience = self.list_of(subject).get_mut(subject.name());
+        if let Some(listener) = audience.and_then(|audience| audience.listeners.get_mut(&number)) {
+            listener.is_changing = false;
+        }
+    }
+
+    /// Returns whether the subscription was listed.
+    pub(super) fn remove(&mut self, subject: &Subject, number: u64) -> bool {
+        let list = self.list_of(subject);
+        let Some(audience) = list.get_mut(subject.name()) else { return false };
+        let was_listed = audience.listeners.remove(&number).is_some();
+        if audience.listeners.is_empty() {
+            list.remove(subject.name());
+        }
+        was_listed
+    }
+
+    /// The patterns that begin with `prefix` and match a channel.
+    pub(super) fn matching<'a>(
+        &'a self,
+        channel: &[u8],
+        prefix: &[u8],
+    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Audience)> {
+        self.patterns.iter().filter(move |(text, audience)| {
+            let matches = || audience.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel));
+            text.starts_with(prefix) && !channel.starts_with(SHARD) && matches()
+        })
+    }
+
+    fn list_of(&mut self, subject: &Subject) -> &mut HashMap<Vec<u8>, Audience> {
+        match subject {
+            Subject::Channel(_) => &mut self.channels,
+            Subject::Pattern(_) => &mut self.patterns,
+        }
+    }
+}
+
+impl Subscribers for Lists {
+    fn of_channel(&self, channel: &[u8]) -> usize {
+        self.channels.get(channel).map_or(0, |audience| audience.listeners.len())
+    }
+
+    fn of_patterns(&self, channel: &[u8]) -> usize {
+        self.matching(channel, b"").map(|(_, audience)| audience.listeners.len()).sum()
+    }
+
+    fn channels(&self) -> Vec<Vec<u8>> {
+        self.channels.keys().cloned().collect()
+    }
+
+    fn patterns(&self) -> Vec<Vec<u8>> {
+        self.patterns.keys().cloned().collect()
+    }
+}

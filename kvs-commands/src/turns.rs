@@ -1,0 +1,184 @@
+//! `Turns` lets the blocked clients of several members take elements in the order in which they began to wait.
+//!
+//! Each member wakes its oldest waiter, and the one on the leader would always be first. So the leader keeps a *line* of
+//! the clients that have found a key empty. A client that would take the last element *yields* if the line begins with
+//! a client of another member. It then waits, and soon makes an [overdue](AttemptCause::Overdue) try, which never yields.
+//!
+//! Invariant: the lines decide only who gets an element, so a new leader may begin without them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kvs_engine::{Attempt, AttemptCause};
+
+/// Beyond this many places, all lines are forgotten. The leader does not notice when a waiting client disconnects.
+const MAX_PLACES: usize = 128 * 1024;
+
+/// Names the line of a key, or of a consumer group in it. A collision only delays an element until an overdue try.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Line(u64);
+
+impl Line {
+    pub(crate) fn of(stored_key: &[u8], group: Option<&[u8]>) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (stored_key, group).hash(&mut hasher);
+        Self(hasher.finish())
+    }
+}
+
+/// One try of a client.
+#[derive(Clone, Copy)]
+pub(crate) struct Try {
+    pub(crate) client: u64,
+    pub(crate) attempt: Attempt,
+    /// The time, in milliseconds since 1970.
+    pub(crate) now: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Turns(Mutex<Lines>);
+
+#[derive(Default)]
+struct Lines {
+    /// The waiters of each line, by their tickets.
+    places: BTreeMap<(Line, u64), Waiter>,
+    /// The ticket and the lines of each client.
+    waits: HashMap<u64, (u64, Vec<Line>)>,
+    last_ticket: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Waiter {
+    client: u64,
+    member: u64,
+    /// When the client times out, in milliseconds since 1970.
+    until: u64,
+}
+
+impl Turns {
+    /// Whether a client must leave the last element of a line to another one.
+    pub(crate) fn must_yield(&self, Try { attempt, now, .. }: Try, line: Line) -> bool {
+        let first = self.lock().first(line, now);
+        attempt.cause != AttemptCause::Overdue && first.is_some_and(|first| first.member != attempt.member)
+    }
+
+    /// Records a try that has found nothing, or has yielded. A client that waits already keeps its place.
+    pub(crate) fn wait(&self, Try { client, attempt, now }: Try, lines: Vec<Line>, timeout: Option<Duration>) {
+        let all = &mut *self.lock();
+        if attempt.cause != AttemptCause::Sent && all.waits.contains_key(&client) {
+            return;
+        }
+        all.remove(client);
+        if all.places.len() >= MAX_PLACES {
+            *all = Lines::default();
+        }
+        let timeout_ms = timeout.and_then(|timeout| timeout.as_millis().try_into().ok()).unwrap_or(u64::MAX);
+        let waiter = Waiter { client, member: attempt.member, until: now.saturating_add(timeout_ms) };
+        all.last_ticket += 1;
+        for line in &lines {
+            all.places.insert((*line, all.last_ticket), waiter);
+        }
+        all.waits.insert(client, (all.last_ticket, lines));
+    }
+
+    /// Records a try that has ended the command. `emptied` has the lines whose last element it has taken. The waiters
+    /// that should have been first there are probably gone, and lose their places.
+    pub(crate) fn leave(&self, Try { client, attempt, now }: Try, emptied: &[Line]) {
+        let all = &mut *self.lock();
+        for line in emptied.iter().filter(|_| attempt.cause != AttemptCause::Sent) {
+            match all.first(*line, now) {
+                Some(first) if first.member != attempt.member => all.remove_member(*line, first.member),
+                Some(first) => all.remove(first.client),
+                None => {}
+            }
+        }
+        all.remove(client);
+    }
+
+    /// Whether a line begins with another client.
+    pub(crate) fn has_older_waiter(&self, Try { client, now, .. }: Try, line: Line) -> bool {
+        self.lock().first(line, now).is_some_and(|first| first.client != client)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Lines> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Lines {
+    fn waiters(&self, line: Line) -> impl Iterator<Item = Waiter> {
+        self.places.range((line, 0)..=(line, u64::MAX)).map(|(_, waiter)| *waiter)
+    }
+
+    /// The oldest waiter that has not timed out.
+    fn first(&mut self, line: Line, now: u64) -> Option<Waiter> {
+        loop {
+            let first = self.waiters(line).next()?;
+            if first.until > now {
+                return Some(first);
+            }
+            self.remove(first.client);
+        }
+    }
+
+    fn remove(&mut self, client: u64) {
+        let Some((ticket, lines)) = self.waits.remove(&client) else { return };
+        for line in lines {
+            self.places.remove(&(line, ticket));
+        }
+    }
+
+    fn remove_member(&mut self, line: Line, member: u64) {
+        let of_member: Vec<Waiter> = self.waiters(line).filter(|waiter| waiter.member == member).collect();
+        for waiter in of_member {
+            self.remove(waiter.client);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use AttemptCause::{Overdue, Sent, Woken};
+
+    /// The tens of a client are its member.
+    fn try_of(client: u64, cause: AttemptCause) -> Try {
+        Try { client, attempt: Attempt { member: client / 10, cause }, now: 0 }
+    }
+
+    fn waiting(clients: &[u64], timeout: Option<Duration>) -> (Turns, Line) {
+        let (turns, line) = (Turns::default(), Line::of(b"jobs", None));
+        for client in clients {
+            turns.wait(try_of(*client, Sent), vec![line], timeout);
+        }
+        (turns, line)
+    }
+
+    #[test]
+    fn only_the_member_of_the_oldest_waiter_takes_the_last_element() {
+        let (turns, line) = waiting(&[20, 10, 30], None);
+        let yields = || [10, 20, 21, 30].map(|client| turns.must_yield(try_of(client, Woken), line));
+        assert_eq!(yields(), [true, false, false, true]);
+        turns.wait(try_of(10, Woken), vec![line], None);
+        turns.leave(try_of(20, Woken), &[line]);
+        turns.wait(try_of(20, Sent), vec![line], None);
+        assert_eq!(yields(), [false, true, true, true]);
+    }
+
+    #[test]
+    fn the_waiters_of_a_dead_member_delay_only_one_element() {
+        let (turns, line) = waiting(&[20, 10, 21, 11], None);
+        assert!(turns.must_yield(try_of(10, Woken), line) && !turns.must_yield(try_of(10, Overdue), line));
+        turns.leave(try_of(10, Overdue), &[line]);
+        assert!(!turns.must_yield(try_of(11, Woken), line));
+    }
+
+    #[test]
+    fn a_waiter_that_has_timed_out_delays_nothing() {
+        let (turns, line) = waiting(&[20], Some(Duration::from_secs(1)));
+        let yields_at = |now| turns.must_yield(Try { now, ..try_of(10, Sent) }, line);
+        assert_eq!([999, 1_000].map(yields_at), [true, false]);
+    }
+}

@@ -1,0 +1,218 @@
+//! A member's side of subscriptions: keeps the numbers of its subscribers, and reports them to the leader. Each new
+//! leader and each new connection gets all numbers, and then the changes. The leader's own clients take the same steps.
+//!
+//! Invariant: a change is done only when this member has applied the position of a report that includes the change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::io;
+use std::mem::take;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::join;
+use kvs_engine::feed::{Boundary, Direction, Subject, SubscriptionChange};
+use openraft::async_runtime::watch::WatchReceiver as _;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::{Notify, oneshot};
+
+use super::counting;
+use crate::base::level::ONE_SERVER_LEVEL;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::{sleep, spawn, timeout};
+use crate::node::Node;
+use crate::peers::connection::{Connection, unexpected};
+use crate::peers::{Request, Response, SubscriberReport};
+use crate::storage::types::EntryId;
+use crate::subscribers::Registration;
+
+/// The pause after a failed report.
+const RETRY: Duration = Duration::from_millis(25);
+/// How often a change checks whether this member has applied its position.
+const APPLY_CHECK: Duration = Duration::from_millis(1);
+/// A change waits this many times as long as a write, because the leader may run scripts meanwhile.
+const PATIENCE_FACTOR: u32 = 3;
+
+/// Reports the changes. Never ends.
+pub(super) async fn run(node: &Arc<Node>, mut changes: UnboundedReceiver<SubscriptionChange>) {
+    let reporter = Reporter { node, own: Mutex::default(), has_changed: Notify::new() };
+    let take_changes = async {
+        while let Some(change) = changes.recv().await {
+            reporter.add(change);
+        }
+    };
+    join(take_changes, reporter.follow_leader()).await;
+}
+
+struct Reporter<'a> {
+    node: &'a Arc<Node>,
+    own: Mutex<OwnSubscribers>,
+    has_changed: Notify,
+}
+
+#[derive(Default)]
+struct OwnSubscribers {
+    counts: BTreeMap<Subject, usize>,
+    /// The subjects whose numbers are not in a report yet.
+    changed: BTreeSet<Subject>,
+    /// The changes that wait for a position, oldest first. An older leader gives them `None`.
+    waiting: Vec<oneshot::Sender<Option<EntryId>>>,
+}
+
+/// The leader of one term.
+#[derive(PartialEq)]
+struct Elected {
+    term: u64,
+    leader: u64,
+    address: String,
+}
+
+/// The way to the leader.
+enum Link {
+    Local(Option<Registration>),
+    Remote(Connection),
+}
+
+impl Reporter<'_> {
+    fn add(&self, SubscriptionChange { subjects, direction, done }: SubscriptionChange) {
+        let mut own = self.own.locked();
+        for subject in subjects {
+            own.count(subject, direction);
+        }
+        if let Some(done) = done {
+            let (sender, position) = oneshot::channel();
+            own.waiting.push(sender);
+            let node = Arc::clone(self.node);
+            spawn(async move {
+                let boundary = timeout(PATIENCE_FACTOR * node.own.timing.outage(), reach(&node, position)).await;
+                done(boundary.unwrap_or(Boundary::Unknown));
+            });
+        }
+        self.has_changed.notify_one();
+    }
+
+    /// Reports to each leader for as long as its term lasts.
+    async fn follow_leader(&self) {
+        // The full metrics change several times for each entry.
+        let mut roles = self.node.raft.server_metrics();
+        loop {
+            let current = elected(self.node);
+            tokio::select! {
+                biased;
+                changed = roles.wait_until(|_| elected(self.node) != current) => if changed.is_err() { return },
+                _ = self.report_to(current.as_ref()) => sleep(RETRY).await,
+            }
+            self.own.locked().waiting.retain(|change| !change.is_closed());
+        }
+    }
+
+    /// Sends all numbers, and then each change, until a report fails.
+    async fn report_to(&self, elected: Option<&Elected>) -> io::Result<Infallible> {
+        let mut link = Link::open(self.node, elected.ok_or(io::ErrorKind::NotConnected)?).await?;
+        self.own.locked().mark_all();
+        loop {
+            let (counts, included) = self.own.locked().take_report();
+            let member = *self.node.raft.node_id();
+            let report = SubscriberReport { member, term: self.node.local().term(), counts, awaited: included > 0 };
+            let position = link.send(self.node, report).await?;
+            for change in self.own.locked().waiting.drain(..included) {
+                // The send fails if the change has timed out.
+                let _ = change.send(position);
+            }
+            while self.own.locked().is_reported() {
+                tokio::select! {
+                    biased;
+                    error = link.closed() => return Err(error),
+                    () = self.has_changed.notified() => {}
+                }
+            }
+        }
+    }
+}
+
+impl OwnSubscribers {
+    fn count(&mut self, subject: Subject, direction: Direction) {
+        let before = self.counts.remove(&subject).unwrap_or(0);
+        let count = match direction {
+            Direction::Subscribe => before + 1,
+            Direction::Unsubscribe => before.saturating_sub(1),
+        };
+        if count > 0 {
+            self.counts.insert(subject.clone(), count);
+        }
+        self.changed.insert(subject);
+    }
+
+    /// Makes the next report have all numbers.
+    fn mark_all(&mut self) {
+        self.changed = self.counts.keys().cloned().collect();
+    }
+
+    /// The numbers that have changed, and how many of the waiting changes they include.
+    fn take_report(&mut self) -> (Vec<(Subject, usize)>, usize) {
+        let with_count = |subject: Subject| {
+            let count = self.counts.get(&subject).copied().unwrap_or(0);
+            (subject, count)
+        };
+        let counts = take(&mut self.changed).into_iter().map(with_count).collect();
+        (counts, self.waiting.len())
+    }
+
+    fn is_reported(&self) -> bool {
+        self.changed.is_empty() && self.waiting.is_empty()
+    }
+}
+
+impl Link {
+    async fn open(node: &Node, Elected { leader, address, .. }: &Elected) -> io::Result<Self> {
+        if leader == node.raft.node_id() {
+            return Ok(Self::Local(None));
+        }
+        Ok(Self::Remote(node.network.take(address, *leader).await?.keep().await?))
+    }
+
+    /// Returns the position of the report; `None` if the leader is too old to count.
+    async fn send(&mut self, node: &Node, report: SubscriberReport) -> io::Result<Option<EntryId>> {
+        match self {
+            Self::Local(registration) => {
+                counting::count(node, registration, report).await.map(Some).map_err(io::Error::other)
+            }
+            Self::Remote(connection) if connection.level < ONE_SERVER_LEVEL => Ok(None),
+            Self::Remote(connection) => match connection.call(&Request::Subscribers(report)).await? {
+                Response::Position(position) => Ok(Some(position)),
+                other => Err(unexpected(other)),
+            },
+        }
+    }
+
+    /// Waits until an idle connection ends. The leader has then dropped its numbers.
+    async fn closed(&mut self) -> io::Error {
+        match self {
+            Self::Local(_) => std::future::pending().await,
+            Self::Remote(connection) => connection.receive().await.map_or_else(|error| error, unexpected),
+        }
+    }
+}
+
+fn elected(node: &Node) -> Option<Elected> {
+    let metrics = node.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let leader = metrics.current_leader?;
+    let address = metrics.membership_config.membership().get_node(&leader)?.addr.clone();
+    Some(Elected { term: metrics.current_term, leader, address })
+}
+
+/// Waits for the position of a change, and until this member has applied it.
+async fn reach(node: &Node, position: oneshot::Receiver<Option<EntryId>>) -> Boundary {
+    let (term, index) = match position.await {
+        Ok(Some(position)) => position,
+        Ok(None) => return Boundary::Now,
+        Err(_) => return Boundary::Unknown,
+    };
+    let leadership = &node.frontend.leadership;
+    while (leadership.applied_term(), leadership.applied_index()) < (term, index) {
+        sleep(APPLY_CHECK).await;
+    }
+    // The log of a later leader may end before the position.
+    Boundary::After(index.min(leadership.applied_index()))
+}

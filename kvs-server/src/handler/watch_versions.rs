@@ -1,0 +1,44 @@
+//! Completes a `WATCH` on a member: stores the versions that the leader has read, and replies `OK`.
+
+use std::sync::Arc;
+
+use kvs_commands::{Command, Failure, Value, to_outcome};
+use kvs_engine::lanes::Lane;
+use kvs_engine::{Complete, Completion, Outcome, Result};
+use kvs_protocol::resp::Version;
+
+use crate::responses::ResponseQueue;
+
+struct WatchVersions {
+    responses: Arc<ResponseQueue>,
+    watch: Command,
+}
+
+/// The completion of a command that [asks for versions](Command::asks_for_versions).
+pub(super) fn completion(responses: &Arc<ResponseQueue>, number: u64, watch: Command) -> Completion {
+    Completion::new(Arc::new(WatchVersions { responses: Arc::clone(responses), watch }), number)
+}
+
+impl WatchVersions {
+    fn store(&self, outcome: Outcome) -> std::result::Result<Value, Failure> {
+        for (key, version) in self.watch.watched_keys(outcome)? {
+            self.responses.watched.add(key, version)?;
+        }
+        Ok(Value::Status("OK".into()))
+    }
+}
+
+impl Complete for WatchVersions {
+    fn complete(&self, number: u64, result: Result<Outcome>) {
+        // The reply is the same in both versions of RESP.
+        self.responses.complete(number, result.map(|outcome| to_outcome(self.store(outcome), Version::Two)));
+    }
+
+    fn lane(&self) -> Option<&Lane> {
+        self.responses.lane()
+    }
+
+    fn has_memory(&self) -> bool {
+        self.responses.has_memory()
+    }
+}
