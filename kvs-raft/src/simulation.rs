@@ -1,5 +1,5 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
-//! results, that pipelined writes keep their order, and that programs are atomic.
+//! results, that pipelined requests keep their order, and that programs are atomic.
 //!
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
@@ -9,14 +9,17 @@ pub(crate) mod bank;
 mod chance;
 mod collections;
 mod exactly_once;
+mod follower_reads;
 mod founding;
 mod late_messages;
 mod pacing;
 mod pipeline;
 mod rounds;
 mod scenarios;
+mod sender;
 mod servers;
 mod shards;
+mod subscribers;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +29,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures::future::{join, join_all, join4};
-use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
+use kvs_engine::{Condition, Error, Expected, Operation, Outcome, Work};
 use kvs_testing::sized;
 
 use crate::base::platform::{self, Conditions, random, simulate};
@@ -35,6 +38,7 @@ use crate::group::health::not_ready;
 use chance::{random_below, wait_up_to};
 use kvs_testing::history::{Action, Event, is_explained};
 use pipeline::Pipelines;
+use sender::Sender;
 use servers::{MACHINES, Servers, address};
 
 const CLIENTS: usize = 4;
@@ -150,7 +154,7 @@ impl History {
     async fn run_operation(&self, servers: &Servers, machine: usize, key: u64, operation: Operation) -> bool {
         let tick = || self.clock.replace(self.clock.get() + 1);
         let called = tick();
-        let outcome = match servers.execute(machine, operation.clone()).await {
+        let outcome = match servers.submit_from(&Sender::Client, machine, Work::Operation(operation.clone())).await {
             Some(Ok(outcome)) => Some(outcome),
             Some(Err(Error::NoLeader | Error::Closed)) => return false,
             Some(Err(Error::OutcomeUnknown)) | None => None,

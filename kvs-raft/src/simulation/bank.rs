@@ -123,6 +123,10 @@ impl Program for Script {
         matches!(self, Self::Sum | Self::Read(_) | Self::Publish(_))
     }
 
+    fn counts_subscribers(&self) -> bool {
+        matches!(self, Self::Publish(_))
+    }
+
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         let result = match self {
             Self::Transfer(from, to) => add(draft, ACCOUNTS[*from], -1).and_then(|_| add(draft, ACCOUNTS[*to], 1)),

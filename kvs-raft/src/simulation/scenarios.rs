@@ -51,7 +51,7 @@ fn is_ready(servers: &Servers, machine: usize) -> bool {
 }
 
 /// Cuts both directions between each pair of machines.
-fn partition(pairs: impl IntoIterator<Item = (usize, usize)>) {
+pub(super) fn partition(pairs: impl IntoIterator<Item = (usize, usize)>) {
     let routes = pairs.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]);
     platform::cut(routes.map(|(from, to)| (address(from), address(to))).collect());
 }

@@ -14,9 +14,10 @@ use kvs_engine::{
 };
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tempfile::TempDir;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
 use super::bank::Script;
+use super::sender::Sender;
 use crate::base::platform::{self, Process, random};
 use crate::base::tasks::{sleep, spawn, timeout};
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
@@ -252,16 +253,27 @@ impl Servers {
     }
 
     pub(super) fn submit(&self, machine: usize, work: Work) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+        self.submit_from(&Sender::Member, machine, work)
+    }
+
+    pub(super) fn submit_from(
+        &self,
+        sender: &Sender,
+        machine: usize,
+        work: Work,
+    ) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
         let client_timeout = self.client_timeout.get();
+        let may_be_passed = !matches!(sender, Sender::Pipeline(_));
         let result_task = self.server(machine).map(|Server { process, node, unread, .. }| {
-            let (sender, result) = oneshot::channel();
-            unread.lock().unwrap().push_back((work, Completion::call(move |result| drop(sender.send(result)))));
+            let (completion, result) = sender.completion();
+            unread.lock().unwrap().push_back((work, completion));
             spawn(process.run(async move {
                 // When a pause ends, a new task may run before the suspended ones. So each reads the oldest request.
                 let (work, completion) = unread.lock().unwrap().pop_front()?;
                 // As on a connection, a read with further requests close behind it joins their round.
                 let is_last = unread.lock().unwrap().is_empty();
-                let is_confirmed = work.is_read_only() && is_last && node.frontend.is_confirmed().await;
+                let is_confirmed =
+                    work.is_read_only() && is_last && may_be_passed && node.frontend.is_confirmed().await;
                 node.frontend.enqueue(work, Origin::Local, completion, is_confirmed);
                 node.frontend.queue.wake();
                 result.await.ok()
