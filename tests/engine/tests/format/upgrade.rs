@@ -30,6 +30,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("release-0f4df981", 8),
     ("format-9", 9),
     ("release-1a017e27", 9),
+    ("release-491ec855", 9),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
