@@ -485,3 +485,19 @@ fn an_archive_of_version_1_is_restored() {
     assert_eq!(scene.restored("before-flush"), expected.lines().map(without_delivery_time).collect::<Vec<_>>());
     assert_eq!(scene.restored("latest"), [r#"{"key":"after","value":"the-flush"}"#]);
 }
+
+/// The store east/orders was flushed, restored in place to the time before that, and then handed over to west/orders.
+#[test]
+fn an_archive_with_a_restore_and_a_hand_over_by_0_6_0_is_restored() {
+    let scene = Scene::new(None);
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/release-491ec855");
+    std::os::unix::fs::symlink(&fixture, scene.path("target")).unwrap();
+    for (point, store) in [("before-flush", "east/orders"), ("latest", "west/orders")] {
+        let expected = fs::read_to_string(fixture.join(format!("{point}.jsonl"))).unwrap();
+        let expected: Vec<_> = expected.lines().map(without_delivery_time).collect();
+        assert_eq!(scene.restored(&format!("{point} --from-store {store}")), expected, "{point}");
+    }
+    let listed = scene.succeed("kvs-client backups TARGET");
+    assert!(listed.contains("the store was restored") && listed.contains("handed over to west"), "{listed}");
+    assert!(!listed.contains("gap"), "{listed}");
+}
