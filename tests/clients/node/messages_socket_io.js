@@ -1,4 +1,4 @@
-// Two socket.io nodes with the Redis adapter against kvs-server: messages_socket_io.js HOST PORT [PASSWORD]. Exits with
+// Three socket.io nodes with the Redis adapter against kvs-server: messages_socket_io.js HOST PORT [PASSWORD]. Exits with
 // an error if a check fails.
 "use strict";
 
@@ -26,19 +26,30 @@ async function startNode(name) {
   return { node, browser };
 }
 
+// The adapter waits for as many responses as PUBSUB NUMSUB counts, so a count that lags loses sockets without an error.
+async function assertAllSocketsAreFetched(nodes) {
+  const expected = nodes.map(({ browser }) => browser.id).sort();
+  for (const sockets of await Promise.all(nodes.map(({ node }) => node.fetchSockets()))) {
+    assert.deepEqual(sockets.map((socket) => socket.id).sort(), expected);
+  }
+}
+
 run(async () => {
-  const [east, west] = [await startNode("east"), await startNode("west")];
-  assert.equal(await east.node.of("/").adapter.serverCount(), 2);
-  assert.deepEqual(await east.node.serverSideEmitWithAck("name"), ["west"]);
-  const sockets = await east.node.fetchSockets();
-  assert.deepEqual(sockets.map((socket) => socket.id).sort(), [east.browser.id, west.browser.id].sort());
+  const nodes = [];
+  for (const name of ["east", "west", "north"]) {
+    nodes.push(await startNode(name));
+    await assertAllSocketsAreFetched(nodes);
+  }
+  const [east, west] = nodes;
+  assert.equal(await east.node.of("/").adapter.serverCount(), 3);
+  assert.deepEqual((await east.node.serverSideEmitWithAck("name")).sort(), ["north", "west"]);
 
   const received = { east: [], west: [] };
   east.browser.on("news", (news) => received.east.push(news));
   west.browser.on("news", (news) => received.west.push(news));
   const news = [...Array(200).keys(), Buffer.from([0, 255, 13, 10])];
   for (const item of news) east.node.to("west").emit("news", item);
-  assert.deepEqual((await east.node.timeout(60_000).emitWithAck("vote")).sort(), ["east", "west"]);
+  assert.deepEqual((await east.node.timeout(60_000).emitWithAck("vote")).sort(), ["east", "north", "west"]);
   assert.deepEqual(received, { east: [], west: news });
 
   west.node.in("east").disconnectSockets();

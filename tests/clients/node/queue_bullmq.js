@@ -2,8 +2,9 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
-const { host, port, password, run } = require("./common");
+const { host, port, password, eventually, run } = require("./common");
 
 const connection = { host, port: Number(port), password: password || undefined };
 const PATIENCE_MS = 60_000;
@@ -74,6 +75,23 @@ async function stalled() {
   await worker.close();
 }
 
+// BullMQ finds the workers of a queue by the names of their connections, in CLIENT LIST.
+async function listedWorkers() {
+  const idle = new Queue("idle", { connection });
+  const listed = async () => (await idle.getWorkers()).map((client) => client.rawname.split(":w:")[1]).sort();
+  const names = ["first", "second", "third"];
+  const workers = [];
+  for (const name of names) {
+    workers.push(new Worker("idle", work, { connection, name }));
+    await once(workers.at(-1), "ready");
+  }
+  assert.deepEqual(await listed(), names);
+  await workers[0].close();
+  await eventually("a closed worker leaves the list", async () => (await listed()).length < names.length);
+  assert.deepEqual(await listed(), names.slice(1));
+  await Promise.all(workers.map((worker) => worker.close()));
+}
+
 async function cleanUp() {
   for (const options of [{}, { priority: 1 }, { delay: 3_600_000 }]) await queue.add("unwanted", {}, options);
   await queue.drain(true);
@@ -91,4 +109,5 @@ run(async () => {
   await worker.close();
   await stalled();
   await cleanUp();
+  await listedWorkers();
 }, "bullmq");
