@@ -1,41 +1,26 @@
 //! Runs the files of `kvs-commands/transcripts`, as a single server and as a follower. With `KVS_REWRITE=1`, the test
 //! writes the actual replies into the files; review them with `git diff`.
+//! `kvs-server/tests/replication/transcripts.rs` runs them on three real members.
 //!
 //! | line | meaning |
 //! |---|---|
 //! | `## title` | begins with an empty store, at 2,000,000,000 s since 1970 |
 //! | `# text` | a comment |
+//! | `# Not on members: reason` | real members skip this section |
 //! | `> command`, `other> command` | an inline command of the first or the second connection |
-//! | `@ 1500 ms` | advances the clock |
+//! | `@ 1500 ms` | advances the clock, so real members skip this section |
 //! | any other | a reply, or after `other:` or `first:` a message to that connection. `[..]` matches any text |
 
 use std::fs;
-use std::path::PathBuf;
 
 use kvs_protocol::resp::{Splitter, Words};
 use kvs_testing::resp::Frame;
+use kvs_testing::transcript::{CONNECTIONS, command_of, files, fits, is_reply, line_of, sections};
 
 use crate::testing::connection::{Connection, Route};
 use crate::testing::fuzzing::check_session;
 use crate::testing::host::Store;
 use crate::{rows, table};
-
-/// The name and the prompt of each connection.
-const CONNECTIONS: [(&str, &str); 2] = [("first", "> "), ("other", "other> ")];
-
-fn files() -> impl Iterator<Item = (PathBuf, String)> {
-    let paths = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/transcripts")).unwrap();
-    paths.map(|file| file.unwrap().path()).map(|path| (path.clone(), fs::read_to_string(path).unwrap()))
-}
-
-/// The index of the connection, and its command.
-fn command_of(line: &str) -> Option<(usize, &str)> {
-    CONNECTIONS.iter().enumerate().find_map(|(index, (_, prompt))| Some((index, line.strip_prefix(prompt)?)))
-}
-
-fn is_reply(line: &str) -> bool {
-    !line.is_empty() && !line.starts_with(['#', '@']) && command_of(line).is_none()
-}
 
 /// Returns the transcript with the actual replies. An expected reply stays if it fits.
 fn replay(text: &str, route: Route) -> String {
@@ -71,34 +56,7 @@ fn send(connections: &mut [Connection; 2], index: usize, command: &str) -> Vec<S
 }
 
 fn values(mut bytes: &[u8]) -> impl Iterator<Item = String> {
-    std::iter::from_fn(move || Frame::read(&mut bytes).map(|frame| value(&frame)))
-}
-
-/// A reply as a line that shows its type.
-fn value(frame: &Frame) -> String {
-    let text = String::from_utf8_lossy(&frame.head[1..]);
-    let items: Vec<_> = frame.items.iter().map(value).collect();
-    match (frame.head[0], &*text) {
-        (b'$', "-1") => "(nil)".to_owned(),
-        (b'*', "-1") => "(nil array)".to_owned(),
-        (b'_', _) => "(null)".to_owned(),
-        (b'+' | b':', _) => text.to_string(),
-        (b'-', _) => format!("(error) {text}"),
-        (b',', _) => format!("(double) {text}"),
-        (b'#', _) => format!("(boolean) {text}"),
-        (b'$', _) => format!("\"{}\"", frame.payload.escape_ascii()),
-        (b'*', _) => format!("[{}]", items.join(", ")),
-        (b'~', _) => format!("(set) [{}]", items.join(", ")),
-        (b'>', _) => format!("(push) [{}]", items.join(", ")),
-        (b'%', _) => format!("{{{}}}", items.chunks(2).map(|pair| pair.join(": ")).collect::<Vec<_>>().join(", ")),
-        _ => panic!("unknown type of reply: {frame}"),
-    }
-}
-
-fn fits(expected: &str, reply: &str) -> bool {
-    let Some((start, later)) = expected.split_once("[..]") else { return expected == reply };
-    let Some(rest) = reply.strip_prefix(start) else { return false };
-    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| fits(later, rest))
+    std::iter::from_fn(move || Frame::read(&mut bytes).map(|frame| line_of(&frame)))
 }
 
 #[test]
@@ -140,11 +98,9 @@ fn every_command_and_subcommand_is_in_a_transcript() {
 #[test]
 fn the_commands_of_each_section_pass_the_checks_of_the_fuzzer() {
     let mut compared = 0;
-    for (_, text) in files() {
-        for section in text.split("\n## ").skip(1) {
-            let commands: Vec<_> = section.lines().filter_map(command_of).map(|(_, command)| command).collect();
-            compared += usize::from(check_session(format!("@{}\n", commands.join("\n")).as_bytes()));
-        }
+    for section in sections() {
+        let commands: Vec<_> = section.commands().map(|(_, command)| command).collect();
+        compared += usize::from(check_session(format!("@{}\n", commands.join("\n")).as_bytes()));
     }
     assert!(compared > 40, "only {compared} sections were compared");
 }

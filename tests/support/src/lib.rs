@@ -14,6 +14,7 @@ mod redis;
 pub mod resp;
 mod server;
 mod size;
+pub mod transcript;
 mod waiting;
 
 pub use before_each::BeforeEach;
