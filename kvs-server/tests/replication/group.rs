@@ -230,16 +230,46 @@ impl Members {
         });
     }
 
-    /// Copies the data directory of a running member, like a snapshot of its volume.
-    pub(crate) fn copy_disk(&self, number: usize) -> TempDir {
-        let copy = tempfile::tempdir_in(&self.directory).unwrap();
+    /// Waits until each member has a response from all others. Only then does it use the messages of its own version.
+    pub(crate) fn wait_until_connected(&self) {
+        self.wait_until_whole();
+        let others = self.running().count() - 1;
+        let is_connected = |number| self.status(number)["peers"].as_array().is_some_and(|peers| peers.len() == others);
+        poll("each member reaches the others", || self.running().all(is_connected).then_some(()));
+    }
+
+    /// The numbers of the leader and of the two followers, in this order.
+    pub(crate) fn by_role(&self) -> [usize; MEMBERS] {
+        let leader = self.leader();
+        [0, 1, 2].map(|distance| (leader + distance) % MEMBERS)
+    }
+
+    /// Repeats a measurement until no election has disturbed it.
+    pub(crate) fn without_election<T>(&self, mut measure: impl FnMut() -> T) -> T {
+        until("a measurement ends without an election", || {
+            let term = self.term();
+            let result = measure();
+            (self.term() == term).then_some(result)
+        })
+    }
+
+    /// Calls `act` while a member is frozen by SIGSTOP. `act` must not ask for the status of that member.
+    pub(crate) fn while_frozen<T>(&self, number: usize, act: impl FnOnce() -> T) -> T {
         self.with(number, |process| {
             process.signal(Signal::STOP);
             until("all threads of the member are stopped", || is_stopped(process.pid()).then_some(()));
-            let copied = Command::new("cp").arg("-aT").arg(self.data(number)).arg(copy.path()).status();
+            let result = act();
             process.signal(Signal::CONT);
-            assert!(copied.unwrap().success());
-        });
+            result
+        })
+    }
+
+    /// Copies the data directory of a running member, like a snapshot of its volume.
+    pub(crate) fn copy_disk(&self, number: usize) -> TempDir {
+        let copy = tempfile::tempdir_in(&self.directory).unwrap();
+        let copied = self
+            .while_frozen(number, || Command::new("cp").arg("-aT").arg(self.data(number)).arg(copy.path()).status());
+        assert!(copied.unwrap().success());
         copy
     }
 
