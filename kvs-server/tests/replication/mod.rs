@@ -18,6 +18,7 @@ mod members;
 mod native;
 mod neighbours;
 mod network;
+mod one_server;
 mod partitions;
 mod pipelines;
 mod queues;
