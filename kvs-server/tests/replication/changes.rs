@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::replication::clients::{Client, ask, work_during};
+use crate::replication::clients::{Client, ask, command, work_during};
 use crate::replication::group::{MEMBERS, Members, previous_program, server_program};
 use crate::support::{Over, Wire, say, until};
 use kvs_testing::resp::{self, Reply, bulk, ok};
@@ -158,4 +158,69 @@ fn no_request_fails_during_an_upgrade_from_the_previous_version_and_back() {
         }
     }
     assert_sum(&members, &restarts);
+}
+
+/// Publishes through each member, and checks that a subscriber on each member gets each message once. An old member may
+/// be missing in the counts, so they are not checked.
+fn assert_messages_arrive(members: &Members, channel: &str) {
+    let mut subscribers: Vec<_> = members.addrs.iter().map(|addr| resp::Client::connect(*addr)).collect();
+    for subscriber in &mut subscribers {
+        let confirmation = Reply::Array(vec![bulk("subscribe"), bulk(channel), Reply::Number(1)]);
+        assert_eq!(subscriber.ask(&["SUBSCRIBE", channel]), confirmation);
+    }
+    for number in 0..2 * MEMBERS {
+        let text = number.to_string();
+        command(members, number % MEMBERS, &["PUBLISH", channel, &text]);
+        for subscriber in &mut subscribers {
+            assert_eq!(subscriber.reply(), Some(Reply::Array(vec![bulk("message"), bulk(channel), bulk(&text)])));
+        }
+    }
+    for subscriber in &mut subscribers {
+        let confirmation = Reply::Array(vec![bulk("unsubscribe"), bulk(channel), Reply::Number(0)]);
+        assert_eq!(subscriber.ask(&["UNSUBSCRIBE", channel]), confirmation);
+    }
+}
+
+/// Checks for each pair of members that a write aborts a transaction if it follows the `WATCH`, and only then.
+fn assert_watch_sees_later_writes(members: &Members) {
+    for watcher in 0..MEMBERS {
+        let mut client = resp::Client::connect(members.addrs[watcher]);
+        for writer in 0..MEMBERS {
+            for is_changed in [false, true] {
+                command(members, writer, &["INCR", "watched"]);
+                assert_eq!(client.run("WATCH watched missing"), ok());
+                if is_changed {
+                    command(members, writer, &["INCR", "watched"]);
+                }
+                client.run("MULTI");
+                client.run("SET result done");
+                let expected = if is_changed { Reply::Nil } else { Reply::Array(vec![ok()]) };
+                assert_eq!(client.run("EXEC"), expected, "WATCH on member {watcher}, INCR on member {writer}");
+            }
+        }
+    }
+}
+
+/// The suite skips this test for 0.2.0, which has no messages.
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn messages_arrive_and_watch_holds_during_an_upgrade() {
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
+    members.program = previous_program();
+    members.start_all();
+    members.wait_until_whole();
+    let mut stage = 0;
+    // The leader restarts last, and once more with its current version. So each version leads members of the other one.
+    for [next, current] in [[server_program(), previous_program()], [previous_program(), server_program()]] {
+        let [leader, first, second] = members.by_role();
+        for (number, program) in [(first, &next), (second, &next), (leader, &current), (leader, &next)] {
+            members.program.clone_from(program);
+            members.take(number).stop();
+            members.start_one(number);
+            members.wait_until_whole();
+            stage += 1;
+            assert_messages_arrive(&members, &format!("stage {stage}"));
+            assert_watch_sees_later_writes(&members);
+        }
+    }
 }
