@@ -1,23 +1,27 @@
 //! Compares the replies of the server with those of Redis: for a list of commands, for a list of scripts, and for random
 //! commands. The tests start both servers as processes on loopback ports. If Redis is not installed, they are skipped,
-//! or fail if `CI` is set.
+//! or fail if `CI` is set. `members.rs` compares three members with one Redis.
 //!
 //! `KVS_SEED=N` runs the random commands with another seed.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod chance;
 mod collections;
+mod comparison;
 mod connection;
 mod counters;
 mod events;
 mod generator;
 mod groups;
 mod leaks;
+mod members;
+mod mirror;
 mod pair;
 mod routing;
 
+use comparison::compare_databases;
 use connection::Command;
-use generator::{DATABASES, Generator, Subject};
+use generator::{Generator, Subject};
 use pair::Pair;
 
 /// One command per line.
@@ -83,28 +87,6 @@ fn random_places_and_subsequences_get_the_replies_of_redis() {
     pair.finish();
 }
 
-/// Compares the keys, values and expiry times of all databases.
-fn compare_databases(pair: &mut Pair) {
-    for database in 0..DATABASES {
-        pair.compare(&Command::of(&format!("SELECT {database}")));
-        for key in pair.compare(&Command::of("KEYS *")).items {
-            let (name, rest) = match &pair.compare(&Command::of("TYPE").and(&key.payload)).head[..] {
-                b"+hash" => ("HGETALL", ""),
-                b"+list" => ("LRANGE", "0 -1"),
-                b"+set" => ("SMEMBERS", ""),
-                b"+zset" => ("ZRANGE", "0 -1 WITHSCORES"),
-                b"+stream" => {
-                    pair.compare(&Command::of("EVAL").and(groups::STATE).and("1").and(&key.payload));
-                    ("XRANGE", "- +")
-                }
-                _ => ("GET", ""),
-            };
-            pair.compare(&Command::of(name).and(&key.payload).and_all(rest));
-            pair.compare(&Command::of("PEXPIRETIME").and(&key.payload));
-        }
-    }
-}
-
 fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
     let mut pair = Pair::start(engine);
     eprintln!("KVS_SEED={seed} repeats these commands");
@@ -121,7 +103,7 @@ fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
         if life < KILLS {
             pair.kill_and_reopen();
         }
-        compare_databases(&mut pair);
+        compare_databases(|command| pair.compare(command));
         pair.prepare("SELECT 0");
     }
     let directory = pair.finish();

@@ -11,6 +11,7 @@ pub(super) fn normalize(command: &Command, reply: &mut Frame) {
         }
         "HGETALL" | "HSCAN" | "ZSCAN" => sort(reply, 2),
         "HRANDFIELD" | "SRANDMEMBER" | "ZRANDMEMBER" => keep_shape(reply),
+        "PUBSUB" if command.0.iter().any(|word| word.ends_with(b"CHANNELS")) => sort(reply, 1),
         "XPENDING" => drop_idle_times(reply),
         _ => {}
     }

@@ -56,8 +56,12 @@ impl Connection {
     }
 
     pub(super) fn ask(&mut self, command: &Command) -> Frame {
-        self.0.send(resp::command(&command.0));
+        self.send(command);
         self.read().unwrap_or_else(|| panic!("no reply to {command}"))
+    }
+
+    pub(super) fn send(&mut self, command: &Command) {
+        self.0.send(resp::command(&command.0));
     }
 
     pub(super) fn read(&mut self) -> Option<Frame> {
