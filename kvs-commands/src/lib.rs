@@ -72,8 +72,6 @@ pub use lua::Scripts;
 #[cfg(fuzzing)]
 pub use lua::fuzzing;
 pub use replies::{Format, Replies};
-#[doc(hidden)]
-pub use row::Coverage;
 pub use row::Row;
 pub use scope::Scope;
 pub use session::{Accepted, Request, Session};

@@ -41,14 +41,13 @@ pub struct Row {
     pub(crate) pace: Pace,
     pub(crate) control: Option<Control>,
     /// What a command that needs no draft describes or changes, if the store has several members.
-    #[doc(hidden)]
-    pub coverage: Option<Coverage>,
+    #[cfg_attr(not(test), expect(dead_code, reason = "tests hold each command to its declaration"))]
+    pub(crate) coverage: Option<Coverage>,
 }
 
 /// What a command that is answered outside a round describes or changes.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Coverage {
+pub(crate) enum Coverage {
     /// Only the client's own connection.
     Connection,
     /// The member that the client has reached. The manual lists these commands.

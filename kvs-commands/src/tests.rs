@@ -2,6 +2,7 @@
 //! The tests of `kvs-server` compare the replies with those of a real Redis.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod coverage;
 mod transcripts;
 
 use std::sync::Arc;

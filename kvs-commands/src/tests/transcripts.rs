@@ -13,14 +13,12 @@
 
 use std::fs;
 
-use kvs_protocol::resp::{Splitter, Words};
 use kvs_testing::resp::Frame;
 use kvs_testing::transcript::{CONNECTIONS, command_of, files, fits, is_reply, line_of, sections};
 
 use crate::testing::connection::{Connection, Route};
 use crate::testing::fuzzing::check_session;
 use crate::testing::host::Store;
-use crate::{rows, table};
 
 /// Returns the transcript with the actual replies. An expected reply stays if it fits.
 fn replay(text: &str, route: Route) -> String {
@@ -78,20 +76,6 @@ fn commands_reply_as_in_their_transcripts() {
         }
     }
     assert!(differences.is_empty(), "{}\nKVS_REWRITE=1 accepts the new replies", differences.join("\n"));
-}
-
-#[test]
-fn every_command_and_subcommand_is_in_a_transcript() {
-    let mut missing: Vec<_> = rows().flat_map(|row| row.subcommands.iter().chain([row])).map(|row| row.name).collect();
-    for (_, text) in files() {
-        for (_, command) in text.lines().filter_map(command_of) {
-            let find = |words: Option<Words>| table::find(&words?.collect::<Vec<_>>()).ok();
-            let found = Splitter::default().next(format!("{command}\n").as_bytes(), usize::MAX, find);
-            let name = found.unwrap().unwrap().1.map(|row| row.name);
-            missing.retain(|missing| Some(*missing) != name);
-        }
-    }
-    assert!(missing.is_empty(), "no transcript runs {missing:?}");
 }
 
 /// `tests/bin/fuzz` makes the same seeds for the target `resp`.
