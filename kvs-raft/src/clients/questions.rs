@@ -28,8 +28,10 @@ pub(super) async fn run(node: &Arc<Node>, mut questions: UnboundedReceiver<Quest
 
 async fn ask_all(node: &Node, question: String) -> Vec<String> {
     let timing = node.own.timing;
-    // Without an end, a frozen member would close connections whenever it continues.
-    let until = node.own.clock.now().saturating_add(timing.outage().as_millis().try_into().unwrap_or(u64::MAX));
+    // A member acts only while its answer can still arrive. Otherwise a frozen one would close connections when it
+    // continues, although the reply has counted none. All members follow the leader's clock.
+    let valid_for = timing.silence().saturating_sub(2 * timing.round_trip);
+    let until = node.own.clock.now().saturating_add(valid_for.as_millis().try_into().unwrap_or(u64::MAX));
     let request = &Request::Ask { question, until };
     let members = node.network.responding(ONE_SERVER_LEVEL);
     let asked = members.iter().map(|(address, member)| timeout(timing.silence(), ask(node, address, *member, request)));

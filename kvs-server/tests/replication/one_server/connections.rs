@@ -117,6 +117,14 @@ fn assert_a_limited_token_unblocks_only_in_its_databases(members: &Members, aske
     }
 }
 
+fn assert_a_frozen_member_kills_nothing_later(members: &Members, asked: usize, frozen: usize) {
+    let mut admin = connect(members, asked, ADMIN, 0);
+    let (mut worker, id) = worker(members, frozen, 0);
+    assert_eq!(members.while_frozen(frozen, || admin.run(&format!("CLIENT KILL ID {id}"))), Reply::Number(0));
+    wait_for_workers(&mut admin, &format!("CLIENT LIST ID {id}"), &[frozen]);
+    assert_eq!(worker.run("SELECT 0"), ok());
+}
+
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn client_list_kill_and_unblock_cover_the_members_that_respond() {
@@ -128,6 +136,7 @@ fn client_list_kill_and_unblock_cover_the_members_that_respond() {
         assert_unblocks_and_kills(&members, asked, target);
         assert_a_limited_token_unblocks_only_in_its_databases(&members, asked, target);
     }
+    assert_a_frozen_member_kills_nothing_later(&members, follower, frozen);
 
     let workers = [0, 1, 2].map(|member| worker(&members, member, 0));
     let mut admin = connect(&members, follower, ADMIN, 0);
