@@ -1,8 +1,9 @@
 //! `Turns` lets the blocked clients of several members take elements in the order in which they began to wait.
 //!
 //! Each member wakes its oldest waiter, and the one on the leader would always be first. So the leader keeps a *line* of
-//! the clients that have found a key empty. A client that would take the last element *yields* if the line begins with
-//! a client of another member. It then waits, and soon makes an [overdue](AttemptCause::Overdue) try, which never yields.
+//! the clients that have found a key empty. A client that would take one of a few elements *yields* if the line begins
+//! with a client of another member. It then waits, and soon makes an [overdue](AttemptCause::Overdue) try, which never
+//! yields.
 //!
 //! Invariant: the lines decide only who gets an element, so a new leader may begin without them.
 
@@ -44,9 +45,16 @@ pub(crate) struct Turns(Mutex<Lines>);
 struct Lines {
     /// The waiters of each line, by their tickets.
     places: BTreeMap<(Line, u64), Waiter>,
-    /// The ticket and the lines of each client.
-    waits: HashMap<u64, (u64, Vec<Line>)>,
+    /// The places of each client.
+    waits: HashMap<u64, Places>,
     last_ticket: u64,
+}
+
+struct Places {
+    ticket: u64,
+    lines: Vec<Line>,
+    /// Whether the client got the ticket at its first try. After a failover, it gets one later, behind newer clients.
+    is_from_arrival: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -58,9 +66,17 @@ struct Waiter {
 }
 
 impl Turns {
-    /// Whether a client must leave the last element of a line to another one.
-    pub(crate) fn must_yield(&self, Try { attempt, now, .. }: Try, line: Line) -> bool {
-        let first = self.lock().first(line, now);
+    /// Whether a client must leave the next element of a line to another one.
+    pub(crate) fn must_yield(&self, Try { client, attempt, now }: Try, line: Line) -> bool {
+        let all = &mut *self.lock();
+        // A member wakes its oldest waiter, so the older ones of that member have gone.
+        if attempt.cause != AttemptCause::Sent && all.waits.get(&client).is_some_and(|wait| wait.is_from_arrival) {
+            while let Some(gone) = all.first(line, now).filter(|it| it.member == attempt.member && it.client != client)
+            {
+                all.remove(gone.client);
+            }
+        }
+        let first = all.first(line, now);
         attempt.cause != AttemptCause::Overdue && first.is_some_and(|first| first.member != attempt.member)
     }
 
@@ -80,21 +96,30 @@ impl Turns {
         for line in &lines {
             all.places.insert((*line, all.last_ticket), waiter);
         }
-        all.waits.insert(client, (all.last_ticket, lines));
+        let is_from_arrival = attempt.cause == AttemptCause::Sent;
+        all.waits.insert(client, Places { ticket: all.last_ticket, lines, is_from_arrival });
     }
 
-    /// Records a try that has ended the command. `emptied` has the lines whose last element it has taken. The waiters
-    /// that should have been first there are probably gone, and lose their places.
-    pub(crate) fn leave(&self, Try { client, attempt, now }: Try, emptied: &[Line]) {
+    /// Records a try that has ended the command. `sources` has the lines that it has taken from. A woken client uses up
+    /// the first place there. If that belongs to another member, its waiters are probably gone, and lose their places.
+    pub(crate) fn leave(&self, Try { client, attempt, now }: Try, sources: &[Line]) {
         let all = &mut *self.lock();
-        for line in emptied.iter().filter(|_| attempt.cause != AttemptCause::Sent) {
+        for line in sources.iter().filter(|_| attempt.cause != AttemptCause::Sent) {
             match all.first(*line, now) {
-                Some(first) if first.member != attempt.member => all.remove_member(*line, first.member),
-                Some(first) => all.remove(first.client),
+                Some(first) if first.member == attempt.member => all.remove(first.client),
+                Some(first) => all.remove_waiters(*line, |waiter| waiter.member == first.member),
                 None => {}
             }
         }
         all.remove(client);
+    }
+
+    /// Forgets the waiters of keys that have many elements.
+    pub(crate) fn dissolve(&self, lines: &[Line]) {
+        let all = &mut *self.lock();
+        for line in lines {
+            all.remove_waiters(*line, |_| true);
+        }
     }
 
     /// Whether a line begins with another client.
@@ -124,15 +149,15 @@ impl Lines {
     }
 
     fn remove(&mut self, client: u64) {
-        let Some((ticket, lines)) = self.waits.remove(&client) else { return };
+        let Some(Places { ticket, lines, .. }) = self.waits.remove(&client) else { return };
         for line in lines {
             self.places.remove(&(line, ticket));
         }
     }
 
-    fn remove_member(&mut self, line: Line, member: u64) {
-        let of_member: Vec<Waiter> = self.waiters(line).filter(|waiter| waiter.member == member).collect();
-        for waiter in of_member {
+    fn remove_waiters(&mut self, line: Line, is_chosen: impl Fn(&Waiter) -> bool) {
+        let chosen: Vec<Waiter> = self.waiters(line).filter(is_chosen).collect();
+        for waiter in chosen {
             self.remove(waiter.client);
         }
     }
@@ -157,14 +182,29 @@ mod tests {
     }
 
     #[test]
-    fn only_the_member_of_the_oldest_waiter_takes_the_last_element() {
+    fn only_the_member_of_the_oldest_waiter_takes_the_next_element() {
         let (turns, line) = waiting(&[20, 10, 30], None);
-        let yields = || [10, 20, 21, 30].map(|client| turns.must_yield(try_of(client, Woken), line));
-        assert_eq!(yields(), [true, false, false, true]);
+        let yields = || [10, 20, 30].map(|client| turns.must_yield(try_of(client, Woken), line));
+        assert_eq!(yields(), [true, false, true]);
         turns.wait(try_of(10, Woken), vec![line], None);
         turns.leave(try_of(20, Woken), &[line]);
         turns.wait(try_of(20, Sent), vec![line], None);
-        assert_eq!(yields(), [false, true, true, true]);
+        assert_eq!(yields(), [false, true, true]);
+    }
+
+    #[test]
+    fn a_waiter_does_not_inherit_the_place_of_one_that_has_gone() {
+        let (turns, line) = waiting(&[20, 10, 21], None);
+        assert!(turns.must_yield(try_of(21, Woken), line) && !turns.must_yield(try_of(10, Woken), line));
+    }
+
+    #[test]
+    fn a_waiter_from_before_a_failover_uses_up_only_one_place_of_its_member() {
+        let (turns, line) = waiting(&[21, 22, 10], None);
+        turns.wait(try_of(20, Woken), vec![line], None);
+        assert!(!turns.must_yield(try_of(20, Woken), line));
+        turns.leave(try_of(20, Woken), &[line]);
+        assert!(turns.must_yield(try_of(10, Woken), line));
     }
 
     #[test]

@@ -108,6 +108,21 @@ fn each_of_three_workers_gets_at_least_a_quarter_of_the_jobs() {
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
+fn jobs_that_arrive_together_go_to_the_workers_in_their_order() {
+    let members = Members::start();
+    members.wait_until_connected();
+    let [leader, first, second] = members.by_role();
+    let jobs = ["a", "b", "c"].map(|job| Some(Reply::Array(vec![bulk("list"), bulk(job)])));
+    let is_in_order = (0..4 * ATTEMPTS).any(|_| {
+        let mut workers = [first, second, leader].map(|member| Worker::start(&members, member, &LIST));
+        command(&members, leader, &["LPUSH", "list", "a", "b", "c"]);
+        workers.each_mut().map(|worker| worker.client.reply()) == jobs
+    });
+    assert!(is_in_order, "a newer worker was served first in each attempt");
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_job_arrives_although_the_oldest_waiter_is_gone_or_frozen() {
     let members = Members::start();
     members.wait_until_connected();
