@@ -97,10 +97,15 @@ impl Reporter<'_> {
         let mut roles = self.node.raft.server_metrics();
         loop {
             let current = elected(self.node);
+            // The end of an election also ends the pause, because the new leader holds scripts until it has the reports.
+            let report_and_pause = async {
+                let _ = self.report_to(current.as_ref()).await;
+                sleep(RETRY).await;
+            };
             tokio::select! {
                 biased;
                 changed = roles.wait_until(|_| elected(self.node) != current) => if changed.is_err() { return },
-                _ = self.report_to(current.as_ref()) => sleep(RETRY).await,
+                () = report_and_pause => {}
             }
             self.own.locked().waiting.retain(|change| !change.is_closed());
         }

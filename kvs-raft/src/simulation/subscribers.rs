@@ -65,6 +65,22 @@ fn a_new_leader_loses_no_count() {
 }
 
 #[test]
+fn the_reports_hardly_delay_the_first_message_of_a_new_leader() {
+    with_group(3, 8, async |servers, leader| {
+        platform::make_steady();
+        subscribe_on_all(servers).await;
+        servers.kill(leader).await;
+        while servers.leader().is_none() {
+            sleep(ms(1)).await;
+        }
+        let began = Instant::now();
+        assert_eq!(publish(servers, servers.leader().unwrap()).await, 2);
+        let first = began.elapsed();
+        assert!(first < ms(10), "the message took {first:?}");
+    });
+}
+
+#[test]
 fn a_frozen_member_delays_no_message_and_counts_again_when_it_continues() {
     with_group(3, 3, async |servers, leader| {
         let frozen = (leader + 1) % 3;
