@@ -3,6 +3,7 @@
 
 mod hand_over;
 mod history;
+mod if_empty;
 mod model;
 mod some_keys;
 
@@ -67,6 +68,13 @@ impl Scene {
     fn member(&self, name: &str) -> Server {
         let peer = free_address().to_string();
         ready(Server::start_with(&self.path(name), &["--replication-members", &peer, "--replication-self", &peer]))
+    }
+
+    /// Starts a group of one member, with the name of a store.
+    fn named_member(&self, name: &str, store: &str) -> Server {
+        let peer = free_address().to_string();
+        let flags = ["--replication-members", &peer, "--replication-self", &peer, "--store", store];
+        ready(Server::start_with(&self.path(name), &flags))
     }
 
     fn start_archiver(&self, addr: SocketAddr, flags: &str) -> Running {

@@ -12,6 +12,7 @@ pub(crate) mod last_failure;
 #[cfg(feature = "replication")]
 pub(crate) mod last_writes;
 pub(crate) mod notifications;
+pub(crate) mod own_archive;
 pub(crate) mod parts;
 pub(crate) mod replaced;
 pub(crate) mod replay;

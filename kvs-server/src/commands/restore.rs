@@ -10,6 +10,7 @@ use kvs_engine::backup::Restored;
 use kvs_objects::Location;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Point, Until};
+use kvs_objects::origin::whole_store;
 use kvs_protocol::archive::MAX_LAG_MS;
 use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::hand_over::Successor;
@@ -25,7 +26,8 @@ use crate::data_dir::in_place::{self, InPlace};
 #[cfg(feature = "replication")]
 use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
-use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, point_of};
+use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
+use crate::data_dir::{DataDir, own_archive};
 use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
@@ -61,6 +63,11 @@ pub struct Restore {
     /// a server serves the restored data
     #[arg(long)]
     replace: bool,
+
+    /// Restore only if the data directory has no store. If the archive is empty too, create nothing. Refuse an archive
+    /// that belongs to another store, or that a store still writes. The operator runs this before each start
+    #[arg(long, hide = true, requires_all = ["until", "store"], conflicts_with_all = ["replace", "from_store"])]
+    if_empty: bool,
 
     /// With --replace, the store's archive, which first gets the writes that it lacks [default: --from, with --until]
     #[arg(long, value_name = "DIR", env = "KVS_RESTORE_ARCHIVE", hide_env_values = true)]
@@ -158,6 +165,9 @@ impl Restore {
         if self.replace {
             return succeed(out, &self.replace(&require_kvs(located, "restore")?)?);
         }
+        if self.if_empty {
+            return succeed(out, &self.restore_if_empty(&located)?);
+        }
         // A shard is a group from its first start, so a repeated restore finds a member. It then changes nothing.
         let data_dir = if self.shard.is_some() && located.is_member() && located.path.join(MARKER_NAME).exists() {
             located.path
@@ -169,6 +179,37 @@ impl Restore {
             require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?
         };
         succeed(out, &self.restore(&data_dir, &data_dir)?)
+    }
+
+    /// Restores the store's own archive into a directory without a store. Returns the line to print.
+    fn restore_if_empty(&self, located: &DataDir) -> Result<String, ServerError> {
+        let path = &located.path;
+        let is_interrupted = is_interrupted(path);
+        let has_data = located.holds_data()? || path.join(MARKER_NAME).exists();
+        if located.is_member() || has_data && !is_interrupted {
+            self.repeat_choice(path);
+            let text = format!("nothing was done: {} already holds a store", path.display());
+            return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
+        }
+        let data_dir = require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?;
+        let from = locate(&self.from)?;
+        // The interrupted restore has passed this check, and has all its files.
+        if !is_interrupted
+            && let Some((store, until)) = self.wanted_store().zip(self.until)
+            && !own_archive::may_restore(&from, store, until)?
+        {
+            let text = format!("the archive in {from} is empty, so the store starts empty");
+            return Ok(if self.json { json!({"empty": true}).to_string() } else { text });
+        }
+        self.restore(&data_dir, &data_dir)
+    }
+
+    /// The only store whose data may be restored; `None` leaves the choice to the restore.
+    fn wanted_store(&self) -> Option<&str> {
+        if self.if_empty {
+            return self.store.as_deref().map(|store| whole_store(store, self.shard.unwrap_or(0)));
+        }
+        self.from_store.as_deref()
     }
 
     /// Restores beside the data directory, and then swaps the two. Returns the line to print.
@@ -225,15 +266,13 @@ impl Restore {
     fn restore(&self, to: &Path, data_dir: &Path) -> Result<String, ServerError> {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = locate(&self.from)?;
-        let (newest, until, from_store, shard) = (self.newest, self.until, self.from_store.as_deref(), self.shard);
+        let (newest, until, from_store, shard) = (self.newest, self.until, self.wanted_store(), self.shard);
         let progress = watch::Sender::default();
         let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, progress.subscribe())).transpose()?;
         let standby = self.standby.map(|name| (name, &progress));
         let request = RestoreRequest { from: &from, newest, until, standby, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
-            if let Some((until, shards)) = point_of(to) {
-                self.write_choice(&Choice { backup: None, until: Some(until), shards }, 0);
-            }
+            self.repeat_choice(to);
             let text = format!(
                 "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
                 if newest { "a" } else { "this" }
@@ -268,6 +307,13 @@ impl Restore {
             ),
             (None, None) => format!("{backup} has no part for this shard, so the shard starts empty in {name}"),
         })
+    }
+
+    /// Writes the termination message of an earlier restore from an archive into this directory.
+    fn repeat_choice(&self, directory: &Path) {
+        if let Some((until, shards)) = point_of(directory) {
+            self.write_choice(&Choice { backup: None, until: Some(until), shards }, 0);
+        }
     }
 
     /// Writes the termination message, if the restore has chosen something.

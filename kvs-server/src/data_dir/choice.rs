@@ -47,15 +47,10 @@ impl Choice {
         store: Wanted<'_>,
         shard: Option<u32>,
     ) -> Result<Self, ServerError> {
-        let refused = |refusal, action: &str, cause| {
-            ServerError::refused(refusal, format!("cannot {action} in {target}: {cause}"))
-        };
-        let catalogue = Catalogue::read(target).map_err(failed("cannot read the archive in", &target.shown()))?;
-        let catalogue =
-            catalogue.of_store(store).map_err(|cause| refused(Refusal::BackupAmbiguous, "choose a backup", cause))?;
-        let point = catalogue
-            .resolve(until, &Zone::local())
-            .map_err(|(refusal, cause)| refused(refusal, "go back with the archive", cause))?;
+        let catalogue = list_archive(target)?.of_store(store).map_err(|cause| {
+            ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
+        })?;
+        let point = resolve(target, &catalogue, until)?;
         let shards = point.shards();
         if shard.is_none() && !shards.is_empty() {
             return Err(Source::needs_shard(target, &shards));
@@ -70,6 +65,17 @@ impl Choice {
         let files = self.part.iter().flat_map(|(part, _)| part.list().unwrap_or_default());
         files.filter_map(|entry| entry.file).map(|file| file.bytes).chain(self.log.iter().map(Log::bytes)).sum()
     }
+}
+
+pub(super) fn list_archive(target: &Location) -> Result<Catalogue, ServerError> {
+    Catalogue::read(target).map_err(failed("cannot read the archive in", &target.shown()))
+}
+
+/// The point that `until` names among the timelines of one store.
+pub(super) fn resolve(target: &Location, catalogue: &Catalogue, until: Until) -> Result<Point, ServerError> {
+    catalogue.resolve(until, &Zone::local()).map_err(|(refusal, cause)| {
+        ServerError::refused(refusal, format!("cannot go back with the archive in {target}: {cause}"))
+    })
 }
 
 /// The newest complete backup of a store. Subdirectories are not searched, because they belong to other stores.

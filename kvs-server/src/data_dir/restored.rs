@@ -302,6 +302,11 @@ impl RestoreRequest<'_> {
     }
 }
 
+/// Whether a restore was interrupted while it moved its files into a directory.
+pub(crate) fn is_interrupted(directory: &Path) -> bool {
+    directory.join(SCRATCH_NAME).join(MARKER_NAME).exists()
+}
+
 /// The point of the archive that a directory was restored to, and the shards that have a part in it.
 pub(crate) fn point_of(directory: &Path) -> Option<(String, Vec<u32>)> {
     note(directory).ok()??.point

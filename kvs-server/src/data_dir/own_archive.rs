@@ -1,0 +1,106 @@
+//! Decides for `restore --if-empty` whether a store without data continues its archive, starts empty, or must wait.
+//!
+//! Invariants:
+//! * A store starts empty only if a complete listing has found no timeline and no damage.
+//! * A store is restored only from its own history, and only if no other store has written that history lately.
+//! * A refusal becomes a condition of a KvsStore, so its text does not change between attempts.
+
+use std::io::{self, Write as _};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kvs_objects::Location;
+use kvs_objects::archive::{Catalogue, Timeline, TimelineId, Until, time};
+use kvs_objects::origin::Wanted;
+use kvs_protocol::termination::Refusal;
+
+use super::choice::{list_archive, resolve};
+use crate::error::ServerError;
+
+/// The silence of a timeline that records none, in milliseconds.
+const DEFAULT_SILENCE_MS: u64 = 180_000;
+/// The time between two listings during the wait for an upload.
+const LISTING_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Whether the archive has data of `store` that may be restored to `until`. Returns `false` for an empty archive. If
+/// the last upload is recent, blocks until a running archiver would have made another one.
+pub(crate) fn may_restore(target: &Location, store: &str, until: Until) -> Result<bool, ServerError> {
+    let catalogue = list_archive(target)?;
+    if catalogue.timelines.is_empty() {
+        return match catalogue.damage.first() {
+            None => Ok(false),
+            Some(damage) => Err(ServerError::refused(
+                Refusal::TimeNotArchived,
+                format!("cannot tell whether the archive in {target} is empty: it can't use {damage}"),
+            )),
+        };
+    }
+    let own = own_history(target, store, catalogue)?;
+    resolve(target, &own, until)?;
+    wait_for_silence(target, store, &own)?;
+    Ok(true)
+}
+
+/// The timelines of a store. Refuses an archive of other stores, and one that belongs to a standby.
+fn own_history(target: &Location, store: &str, catalogue: Catalogue) -> Result<Catalogue, ServerError> {
+    let names = Vec::from_iter(catalogue.stores()).join(" and ");
+    let Ok(own) = catalogue.of_store(Wanted::Named(store)) else {
+        let names = if names.is_empty() { "a store without a name" } else { &names };
+        return Err(ambiguous(format!(
+            "the archive in {target} has no data of {store}, only of {names}; give this store a path of its own, or \
+             name the store to restore in bootstrap.fromStore"
+        )));
+    };
+    if let Some(end) = own.history(0).last().and_then(Timeline::hand_over) {
+        return Err(ambiguous(format!(
+            "the store in the archive in {target} was handed over to {}; make this store a standby, or give it a path \
+             of its own",
+            end.to
+        )));
+    }
+    Ok(own)
+}
+
+/// Refuses an archive that grows. An idle archiver uploads three times within the silence of its timeline, so half of
+/// that time without an upload shows that it has stopped.
+fn wait_for_silence(target: &Location, store: &str, own: &Catalogue) -> Result<(), ServerError> {
+    let wait = last_timelines(own).map(remaining_silence).max().unwrap_or_default();
+    if wait.is_zero() {
+        return Ok(());
+    }
+    let _ = writeln!(
+        io::stderr(),
+        "the archive in {target} has a recent upload; waiting {} s to see whether another store still writes it",
+        wait.as_secs_f64().ceil()
+    );
+    let deadline = Instant::now() + wait;
+    while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+        thread::sleep(left.min(LISTING_INTERVAL));
+        if last_entries(&own_history(target, store, list_archive(target)?)?) != last_entries(own) {
+            return Err(ambiguous(format!(
+                "another store is writing the archive in {target}; make this store a standby, or give it a path of its own"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// An upload in the future has the time of a wrong clock, and counts as made now.
+fn remaining_silence(timeline: &Timeline) -> Duration {
+    let silence_ms = timeline.begin.as_ref().map_or(DEFAULT_SILENCE_MS, |begin| begin.silence_ms);
+    let age_ms = time::now().saturating_sub(timeline.last_time());
+    Duration::from_millis((silence_ms / 2).saturating_sub(age_ms))
+}
+
+/// The last timeline of each shard.
+fn last_timelines(catalogue: &Catalogue) -> impl Iterator<Item = &Timeline> {
+    catalogue.histories().filter_map(|history| history.last())
+}
+
+fn last_entries(catalogue: &Catalogue) -> Vec<(TimelineId, Option<u64>)> {
+    last_timelines(catalogue).map(|timeline| (timeline.id, timeline.runs.last().map(|run| run.last))).collect()
+}
+
+fn ambiguous(text: String) -> ServerError {
+    ServerError::refused(Refusal::BackupAmbiguous, text)
+}
