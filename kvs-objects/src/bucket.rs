@@ -41,7 +41,8 @@ pub trait Bucket: Send + Sync {
     /// Writes a small object atomically.
     fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()>;
 
-    /// Like [`put`](Self::put), but fails if the object exists, or if the service has no conditional writes.
+    /// Like [`put`](Self::put), but fails if the object exists. The error has the kind `Unsupported` if the service has
+    /// no conditional writes, and `ResourceBusy` if another write of the object may be in progress.
     fn create(&self, _key: &str, _bytes: Vec<u8>) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }

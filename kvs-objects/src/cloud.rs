@@ -6,16 +6,19 @@ mod key_files;
 mod listing;
 mod providers;
 mod service;
+#[cfg(test)]
+mod tests;
 mod transport;
 mod upload;
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::TryFutureExt as _;
 use object_store::{ObjectMeta, ObjectStoreExt as _, PutMode, PutPayload};
 
 use crate::bucket::{Bucket, Entry, FileInfo, Reader, Upload};
-use crate::error::InvalidLocation;
+use crate::error::{InvalidLocation, ServiceError};
 
 use download::Download;
 use service::{Service, path_of};
@@ -49,8 +52,22 @@ impl Bucket for Service {
     }
 
     fn create(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {
-        let (path, payload) = (path_of(key)?, PutPayload::from(bytes));
-        self.write(|store| self.request(store.put_opts(&path, payload.clone(), PutMode::Create.into())).map(drop))
+        let path = path_of(key)?;
+        let payload = PutPayload::from(bytes);
+        // A bucket may refuse the first attempt only for its missing checksum, so both attempts count.
+        let refusals = Mutex::new(Vec::new());
+        let record = |error: &object_store::Error| {
+            refusals.lock().unwrap_or_else(PoisonError::into_inner).push(failure::kind_of_refusal(error));
+        };
+        let written = self.write(|store| {
+            self.request(store.put_opts(&path, payload.clone(), PutMode::Create.into()).inspect_err(record)).map(drop)
+        });
+        let Err(error) = written else { return Ok(()) };
+        let Some(cause) = ServiceError::within(&error).cloned() else { return Err(error) };
+        let refusals = refusals.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let kind =
+            refusals.into_iter().reduce(|first, next| if first == io::ErrorKind::Unsupported { next } else { first });
+        Err(io::Error::new(kind.unwrap_or(io::ErrorKind::Other), cause))
     }
 
     fn delete(&self, keys: &[String]) -> io::Result<()> {

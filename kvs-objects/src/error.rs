@@ -34,6 +34,8 @@ pub struct ServiceError {
     pub cause: Option<Cause>,
     /// The response of the service, or the error of the connection.
     pub(crate) detail: String,
+    /// The HTTP status of the response, if there was one.
+    pub(crate) status: Option<u16>,
 }
 
 impl ServiceError {

@@ -28,7 +28,7 @@ pub struct Object {
     /// The key, which is empty for the root of the bucket.
     pub key: String,
     /// The URL of the bucket.
-    root: String,
+    pub(crate) root: String,
 }
 
 impl Location {

@@ -5,6 +5,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::Path;
+use std::thread;
+use std::time::Duration;
 
 use kvs_protocol::archive::{Event, Mark, Page};
 use serde::Serialize;
@@ -21,6 +23,9 @@ use crate::location::Location;
 
 /// Only the owner can read a file, like the data files of a server.
 const FILE_MODE: u32 = 0o600;
+/// How often a conditional write is repeated after a conflict with another write, and the pause before each repetition.
+const CONFLICT_RETRIES: u32 = 10;
+const CONFLICT_PAUSE: Duration = Duration::from_millis(200);
 
 impl Directory {
     /// Writes an item other than an object of the log.
@@ -103,11 +108,24 @@ fn write_once<T: Serialize + DeserializeOwned>(object: &Location, record: &T) ->
         return Ok(earlier);
     }
     let bytes = format!("{}\n", json!(record)).into_bytes();
-    match create(object, bytes.clone()) {
-        Err(error) if is_outage(&error) => return Err(error),
+    let mut retries = 0;
+    while let Err(error) = create(object, bytes.clone()) {
+        if is_outage(&error) {
+            return Err(error);
+        }
+        if let Some(winner) = read_json::<T>(object)? {
+            return Ok(winner);
+        }
         // The service has no conditional writes, or the file system has no links.
-        Err(_) if read_json::<T>(object)?.is_none() => put(object, bytes)?,
-        _ => {}
+        if error.kind() == io::ErrorKind::Unsupported || matches!(object, Location::Local(_)) {
+            put(object, bytes)?;
+            break;
+        }
+        if error.kind() != io::ErrorKind::ResourceBusy || retries == CONFLICT_RETRIES {
+            return Err(error);
+        }
+        retries += 1;
+        thread::sleep(CONFLICT_PAUSE);
     }
     read_json::<T>(object)?.ok_or_else(|| io::ErrorKind::NotFound.into())
 }

@@ -37,7 +37,7 @@ pub(super) fn of_response(host: &str, response: &Parts, body: &[u8]) -> Option<H
         detail += &format!("; the bucket is in the region {region}");
     }
     let is_temporary = matches!(cause, Some(Cause::Throttled | Cause::Unreachable));
-    Some(http_error(is_temporary, ServiceError { cause, detail }))
+    Some(http_error(is_temporary, ServiceError { cause, detail, status: Some(response.status.as_u16()) }))
 }
 
 /// The error for a connection to `host` that failed or broke.
@@ -46,7 +46,7 @@ pub(super) fn of_connection(host: &str, error: &(dyn Error + 'static)) -> HttpEr
     let is_untrusted = matches!(tls, Some(rustls::Error::InvalidCertificate(_)));
     let cause = Some(if is_untrusted { Cause::CertificateUntrusted } else { Cause::Unreachable });
     let detail = format!("{host}: {}", chain(error).last().unwrap_or(error));
-    http_error(tls.is_none(), ServiceError { cause, detail })
+    http_error(tls.is_none(), ServiceError { cause, detail, status: None })
 }
 
 /// `object_store` retries every error of the kind `Request`, and none of the kind `Unknown`. All our requests can be
@@ -58,7 +58,18 @@ fn http_error(is_temporary: bool, error: ServiceError) -> HttpError {
 /// Extracts the error that this module created from the error of `object_store`.
 pub(super) fn describe(error: &object_store::Error) -> ServiceError {
     let ours = chain(error).find_map(|error| error.downcast_ref::<ServiceError>());
-    ours.cloned().unwrap_or_else(|| ServiceError { cause: None, detail: error.to_string() })
+    ours.cloned().unwrap_or_else(|| ServiceError { cause: None, detail: error.to_string(), status: None })
+}
+
+/// What the failure of a conditional write means, as [`Bucket::create`](crate::Bucket::create) defines it.
+pub(super) fn kind_of_refusal(error: &object_store::Error) -> io::ErrorKind {
+    match (error, describe(error)) {
+        // The user has turned conditional writes off.
+        (object_store::Error::NotImplemented { .. }, _) => io::ErrorKind::Unsupported,
+        (_, ServiceError { cause: None, status: Some(400 | 501), .. }) => io::ErrorKind::Unsupported,
+        (_, ServiceError { status: Some(409), .. }) => io::ErrorKind::ResourceBusy,
+        _ => io::ErrorKind::Other,
+    }
 }
 
 /// Converts an error for the callers of this crate.

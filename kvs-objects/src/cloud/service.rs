@@ -84,7 +84,7 @@ impl Service {
                 Ok(Err(error)) => format!("no keys are set, and the identity failed: {}", describe(&error).detail),
                 Err(_) => format!("no keys are set, and no identity provided any within {CREDENTIALS_TIMEOUT:?}"),
             };
-            Err(io::Error::other(ServiceError { cause: Some(Cause::NoCredentials), detail }))
+            Err(io::Error::other(ServiceError { cause: Some(Cause::NoCredentials), detail, status: None }))
         })
     }
 
