@@ -116,6 +116,9 @@ fn a_store_goes_to_another_namespace_and_back_under_load() {
     }
     let _archiver = archive(&scene, &server);
     assert_eq!(scene.restored("latest"), content(&server));
+    // The only gap is the time before the archive began.
+    let events = scene.events("counter --limit 1");
+    assert!(events.rfind("gap") == Some(0) && !events.contains("start"), "{events}");
 }
 
 #[test]
@@ -301,6 +304,7 @@ fn force_and_return(scene: &Scene) {
     is_sealed(&east);
     east.run(["hand-over", "--to", winner]).assert_fails_naming(7, &["was forced"]);
     assert_eq!(scene.restored("latest"), content(&west));
+    assert_eq!(scene.events("lost"), "gap gap start end");
 }
 
 #[test]

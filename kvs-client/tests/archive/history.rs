@@ -31,7 +31,7 @@ impl Scene {
         printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
-    fn events(&self, flags: &str) -> String {
+    pub(super) fn events(&self, flags: &str) -> String {
         Vec::from_iter(self.history(flags).iter().map(|line| <&str>::from(&line.event))).join(" ")
     }
 }

@@ -109,6 +109,16 @@ impl<'a> History<'a> {
             .chain(self.0.windows(2).filter(move |pair| !is_seamless(pair[0], pair[1])).map(|pair| pair[0].last_time()))
     }
 
+    /// Whether a timeline continues the one before it after a planned hand-over, and no entry is missing between them.
+    pub(super) fn follows_seal(&self, timeline: &Timeline) -> bool {
+        let Some(before) = self.before(timeline).next() else { return false };
+        let Some(end) = before.end.filter(|end| end.is_sealed) else { return false };
+        let has_last_entry = before.runs.last().is_some_and(|run| run.last == end.index);
+        let has_first_entry = timeline.runs.first().is_some_and(|run| run.first <= FOUNDING_INDEX + 1);
+        let parent = timeline.begin.as_ref().and_then(|begin| begin.parent);
+        has_last_entry && has_first_entry && parent == Some((before.id, end.index))
+    }
+
     /// How a timeline began; `None` if an archiver of 0.5.0 has begun it.
     pub(super) fn start(&self, timeline: &Timeline) -> Option<Start> {
         let is_named = self.0.iter().any(|other| other.end.is_some_and(|end| end.successor == Some(timeline.id)));

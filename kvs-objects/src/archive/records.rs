@@ -76,13 +76,16 @@ pub struct End {
     /// With `to`, the time of the object that ends with `index`.
     #[serde(default)]
     pub at: u64,
+    /// With `to`, whether the timeline includes the seal of its store, and so all writes. A forced hand-over may not.
+    #[serde(default, rename = "sealed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_sealed: bool,
 }
 
 impl End {
     /// Hands a store over after a run of its log.
     #[must_use]
     pub const fn after(run: ObjectName, to: Successor) -> Self {
-        Self { index: run.last, successor: None, to: Some(to), at: run.at }
+        Self { index: run.last, successor: None, to: Some(to), at: run.at, is_sealed: false }
     }
 
     /// `None` if the timeline has only lost its path.

@@ -43,6 +43,8 @@ struct Stretch<'a> {
     /// Whether the slot arrives from another shard with the first entry, and whether it leaves after the last one.
     arrives: bool,
     leaves: bool,
+    /// Whether these are the first entries after a hand-over that has lost no write.
+    follows_seal: bool,
 }
 
 /// How far a walk has come.
@@ -62,7 +64,8 @@ impl Walk<'_> {
         stretches.sort_by_key(|(order, _)| *order);
         let (mut at_ms, mut has_left) = (0, false);
         for (_, stretch) in &stretches {
-            let mut position = Position { at_ms, follows_hole: !(has_left && stretch.arrives), start: stretch.start };
+            let is_seamless = stretch.follows_seal || has_left && stretch.arrives;
+            let mut position = Position { at_ms, follows_hole: !is_seamless, start: stretch.start };
             let end = stretch.timeline.end_of(&stretch.entries);
             if stretch.entries.at >= *self.times.start() {
                 self.read(stretch, &mut position, digest)?;
@@ -80,11 +83,14 @@ impl Walk<'_> {
     fn stretches<'t>(&self, history: &History<'t>) -> Vec<(u64, Stretch<'t>)> {
         let (mut stretches, mut order) = (Vec::new(), 0);
         for (number, &timeline) in history.0.iter().enumerate() {
-            let mut start = (number > 0).then(|| history.start(timeline).unwrap_or(Start::Unknown));
+            let mut follows_seal = history.follows_seal(timeline);
+            let mut start = (number > 0 && !follows_seal).then(|| history.start(timeline).unwrap_or(Start::Unknown));
             for run in &timeline.runs {
                 let mut add = |entries: Run, arrives, leaves| {
                     order = timeline.end_of(&entries).max(order);
-                    stretches.push((order, Stretch { timeline, entries, start: start.take(), arrives, leaves }));
+                    let stretch = Stretch { timeline, entries, start: start.take(), arrives, leaves, follows_seal };
+                    stretches.push((order, stretch));
+                    follows_seal = false;
                 };
                 let marks = || timeline.marks.iter().filter(|mark| (run.first..=run.last).contains(&mark.index));
                 let owners = || marks().filter_map(|mark| Some((mark, self.is_owner(mark)?)));

@@ -122,7 +122,8 @@ impl Tail {
             && run.last >= seal.index
             && timeline.bases_in(run).next().is_some()
         {
-            return state.finish(position.id, End::after(run, seal.to)).map(|()| Duration::ZERO);
+            let end = End { is_sealed: true, ..End::after(run, seal.to) };
+            return state.finish(position.id, end).map(|()| Duration::ZERO);
         }
         self.request_base_if_due(position, &page);
         // The range begins with the first object after a base, so that object should not wait.
