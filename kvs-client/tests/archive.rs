@@ -345,6 +345,37 @@ fn a_second_store_takes_over_a_silent_path_but_is_never_restored_unasked() {
 }
 
 #[test]
+fn a_store_that_starts_empty_over_an_archive_says_so_at_once() {
+    let scene = Scene::new(None);
+    let lost = scene.named_member("lost", "shop/orders");
+    lost.succeed("set order 1");
+    drop(scene.archive(&lost, "1d"));
+    let end = scene.ranges()[0].1;
+    let empty = scene.named_member("empty", "shop/orders");
+    empty.succeed("set order 2");
+    // With this interval, the archiver neither takes over nor makes a regular request during the test.
+    let archiver = scene.start_archiver(empty.addr, "--interval 10m");
+    let report = until("the archiver reports", || progress(empty.addr).filter(|it| it.is_halted));
+    assert_eq!(report.former_data_ms, Some(end));
+    let status = empty.run(["status"]);
+    let advice = format!("restore in place with --until {}", Until::LatestBy(end));
+    assert!(status.text().contains("started empty over an archive") && status.text().contains(&advice), "{status:?}");
+    drop(archiver);
+
+    // An upload proves that the first store is not lost.
+    let second = scene.start_archiver(empty.addr, "--interval 1s");
+    let first = scene.archive(&lost, "1d");
+    let is_of_rival = |it: &Progress| it.problem.as_ref().is_some_and(|it| it.contains("belongs to another store"));
+    let report = until("the archiver names the other store", || progress(empty.addr).filter(is_of_rival));
+    assert_eq!(report.former_data_ms, None);
+
+    drop((first, second, empty));
+    let point = Until::LatestBy(end);
+    scene.succeed(&format!("kvs-server restore --replace --from TARGET --until {point} --data-dir empty"));
+    assert_eq!(content(&scene.named_member("empty", "shop/orders")), content(&lost));
+}
+
+#[test]
 fn a_restore_in_place_of_a_copied_disk_does_not_take_the_path() {
     let scene = Scene::new(None);
     scene.member("data").kill();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_objects::archive::time::Zone;
+use kvs_objects::archive::time::{Until, Zone};
 use kvs_protocol::Info;
 use kvs_protocol::archive::Progress;
 use serde_json::Value;
@@ -39,9 +39,13 @@ fn archive(fields: &Fields) -> Vec<Option<String>> {
     vec![
         range.or_else(|| Some("no range reported".to_owned())),
         Some(format!("gaps {}", progress.gaps)),
-        progress
-            .former_data_ms
-            .map(|end| format!("the store does not continue its former data, which ends at {}", time(end))),
+        progress.former_data_ms.map(|end| {
+            let point = Until::LatestBy(end);
+            format!(
+                "the store does not continue its former data, which ends at {} (--until {point} restores it)",
+                time(end)
+            )
+        }),
         progress.problem.map(|problem| format!("last error: {problem}")),
     ]
 }

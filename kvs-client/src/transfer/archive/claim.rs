@@ -11,7 +11,8 @@
 use std::time::{Duration, Instant};
 
 use kvs_objects::archive::{
-    Begin, Directory, FOUNDING_INDEX, History, Item, Outcome, Start, Timeline, TimelineId, checksum_of_entry, time,
+    Begin, Directory, FOUNDING_INDEX, History, Item, Outcome, Start, Timeline, TimelineId, Until, checksum_of_entry,
+    time,
 };
 use kvs_protocol::archive::{Founding, LogRequest, MAX_LAG_MS, Page};
 use kvs_protocol::hand_over::{HandOver, Successor};
@@ -46,6 +47,8 @@ struct Watch {
     last: Option<u64>,
     silence: Duration,
     free_at: Instant,
+    /// If the waiting store has started empty, and the timeline has had no upload since: the last time of its data.
+    former_data_ms: Option<u64>,
 }
 
 impl Claim {
@@ -64,13 +67,25 @@ impl Claim {
                  store a path of its own, or restore it from this archive"
             ));
         }
-        self.watch.as_ref().map(|Watch { id, silence, .. }| {
-            format!(
+        let Watch { id, silence, former_data_ms, .. } = self.watch.as_ref()?;
+        let seconds = silence.as_secs_f64().ceil();
+        Some(match former_data_ms.map(Until::LatestBy) {
+            Some(point) => format!(
+                "the store has started empty over an archive that has data; to get that data back, stop the clients and \
+                 restore in place with --until {point}, which drops the writes since the start. Otherwise the archive \
+                 continues with the new data after {seconds:.0} s without an upload to {id}. If a running store writes \
+                 this path, give the new store a path of its own"
+            ),
+            None => format!(
                 "the path belongs to another store, which writes {id}, so nothing is archived; if that store is lost or \
-                 stopped, this one takes over after {:.0} s; otherwise give this store a path of its own",
-                silence.as_secs_f64().ceil()
-            )
+                 stopped, this one takes over after {seconds:.0} s; otherwise give this store a path of its own"
+            ),
         })
+    }
+
+    /// The last time of the archive's data, while a store that has started empty waits for the path.
+    pub(super) fn former_data_ms(&self) -> Option<u64> {
+        self.watch.as_ref()?.former_data_ms
     }
 
     /// Where to archive the log that `head` describes; `None` while the path belongs to another store.
@@ -135,7 +150,9 @@ impl Claim {
                 self.left == Some(last.id) || is_known && (resumed.is_some() || begin.replaced == Some(last.id));
             let is_rival =
                 resumed.is_none() && matches!(begin.start, Start::Beside | Start::Returned | Start::OlderDisk);
-            let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(|| Watch::new(state, last, head, is_rival));
+            let former_data_ms = catalogue.end().filter(|_| begin.start == Start::Empty);
+            let new_watch = || Watch { former_data_ms, ..Watch::new(state, last, head, is_rival) };
+            let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(new_watch);
             if !is_own && Instant::now() < watch.free_at {
                 let is_heir = begin.start == Start::Restored && begin.parent.is_some();
                 self.heir = watch.last.filter(|_| is_heir).map(|index| (head.head.group, last.id, index));
@@ -224,6 +241,7 @@ impl Watch {
             last: timeline.runs.last().map(|run| run.last),
             silence,
             free_at,
+            former_data_ms: None,
         }
     }
 
@@ -232,6 +250,8 @@ impl Watch {
         let last = state.read(self.id, |directory| directory.last_object(u64::MAX))?.map(|object| object.last);
         if last > self.last {
             self.free_at = Instant::now() + self.silence;
+            // The data is not that of a lost store.
+            self.former_data_ms = None;
         }
         let is_open = !matches!(state.read(self.id, Directory::read_end), Ok(Some(_)));
         Ok(is_open && std::mem::replace(&mut self.last, last) <= last && Instant::now() < self.free_at)

@@ -88,12 +88,15 @@ impl Tail {
         let page = page::fetch(&mut self.members.session, request, |bytes| object.write(bytes)).await?;
         if self.position.is_none() {
             state.set_running(self.shard, None);
+            let known_obstacle = self.claim.obstacle();
             self.position = self.claim.find(&state, &mut self.members, &page).await?;
             state.set_running(self.shard, self.position.map(|position| position.id));
             if let Some((_, end)) = self.claim.handed_over {
                 return self.stand_down(end, &page).await.map(|()| state.interval);
             }
-            return Ok(if self.position.is_some() { Duration::ZERO } else { state.interval });
+            // The next request takes a new obstacle to the members.
+            let has_news = self.position.is_some() || self.claim.obstacle() != known_obstacle;
+            return Ok(if has_news { Duration::ZERO } else { state.interval });
         }
         let timeline =
             state.writable(position.id).filter(|it| it.runs.last().is_none_or(|run| run.last <= position.index));
@@ -139,7 +142,8 @@ impl Tail {
 
     /// The report for the members. That of a store which was handed over must not reach its replacement.
     fn progress(&self, position: Position) -> Option<Progress> {
-        self.state.progress(position.index).filter(|_| self.claim.handed_over.is_none())
+        let progress = self.state.progress(position.index).filter(|_| self.claim.handed_over.is_none())?;
+        Some(Progress { former_data_ms: self.claim.former_data_ms().or(progress.former_data_ms), ..progress })
     }
 
     /// Seals a store whose timeline was handed over, and tells it so. Its members need not keep their log any longer.
