@@ -21,7 +21,7 @@ use crate::error::Error;
 use crate::output::{self, Output};
 
 /// The exit code after SIGTERM, as a shell reports it for a process without a handler.
-const TERMINATED: u8 = 143;
+pub(crate) const TERMINATED: u8 = 143;
 /// The time limit for the last output, which can block.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Turns off the bracketed paste mode of the line editor, and ends the line.

@@ -4,6 +4,7 @@
 mod hand_over;
 mod history;
 mod if_empty;
+mod last_upload;
 mod model;
 mod some_keys;
 

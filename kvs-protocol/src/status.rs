@@ -130,6 +130,12 @@ pub struct Replication {
     /// The successor of a store that serves no key any more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sealed_for: Option<hand_over::Successor>,
+    /// Whether any member of the group is shutting down, and needs the archiver to upload at once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_stopping_member: bool,
+    /// How long this member has delayed its shutdown; `None` unless the archive lacks some of its writes meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unarchived_for_ms: Option<u64>,
 }
 
 impl Replication {

@@ -180,6 +180,20 @@ impl ReplicatedStore {
         self.shared.frontend.store.notes.expect_archive();
     }
 
+    /// The index and the time of the last applied entry that may have changed a key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_change(&self) -> Option<(u64, u64)> {
+        self.shared.frontend.store.last_change.get()
+    }
+
+    /// The addresses of the members that have announced their shutdown in the last seconds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stopping_members(&self) -> Vec<String> {
+        self.shared.frontend.store.notes.stopping_members(self.shared.node.own.clock.now())
+    }
+
     /// Names the address on which the server listens, so that the other members can send the archiver there.
     #[doc(hidden)]
     pub fn set_client_address(&self, listener: std::net::SocketAddr) {

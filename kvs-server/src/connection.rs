@@ -10,6 +10,7 @@
 //! * requests reach the engine in the order in which they were read, and responses reach the client in the same order;
 //! * a turn ends after `TURN_TIME`, or after `TURN_BYTES` of values.
 
+mod archiver;
 mod blocking;
 mod buffers;
 pub(crate) mod client;
@@ -283,7 +284,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Why the connection must close after its pending responses.
     fn reason_to_leave(&self) -> Option<CloseReason> {
         let connections = &self.client.shared.connections;
-        if connections.is_draining() {
+        if connections.is_draining() && !connections.is_spared(&self.buffers.pipeline.responses) {
             return Some(CloseReason::Drain);
         }
         if self.killer().is_some() {

@@ -133,6 +133,11 @@ impl Handler {
         &self.server_info
     }
 
+    /// `None` without replication.
+    pub(crate) const fn group_log(&self) -> Option<&GroupLog> {
+        self.group_log.as_ref()
+    }
+
     /// Whether only the reserve of the disk is left.
     pub(crate) fn is_disk_full(&self) -> bool {
         self.store.is_full()

@@ -35,8 +35,13 @@ pub(crate) struct ClientChecks {
     pub(crate) access: Arc<Access>,
 }
 
-/// Accepts clients until the server shuts down.
-pub(crate) async fn accept_clients(listener: TcpListener, checks: ClientChecks, shared: Arc<Shared>, stop: Stop) {
+/// Accepts clients until `stop` is requested. Returns the listener.
+pub(crate) async fn accept_clients(
+    listener: TcpListener,
+    checks: ClientChecks,
+    shared: Arc<Shared>,
+    stop: Stop,
+) -> TcpListener {
     let slots = Arc::new(Semaphore::new(connections_allowed(shared.limits().connections)));
     loop {
         let next = async {
@@ -45,7 +50,7 @@ pub(crate) async fn accept_clients(listener: TcpListener, checks: ClientChecks, 
         };
         let (stream, slot) = tokio::select! {
             next = next => next,
-            () = stop.requested(Urgency::Drain) => return,
+            () = stop.requested(Urgency::Drain) => break,
         };
         shared.metrics.clients.opened();
         // Disables Nagle's algorithm, because responses are small and clients wait for each one. If the call fails, the
@@ -57,6 +62,7 @@ pub(crate) async fn accept_clients(listener: TcpListener, checks: ClientChecks, 
         let task = tokio::spawn(client.serve(stream, responses, checks.clone(), stop.clone()));
         shared.connections.set_task(number, task.abort_handle());
     }
+    listener
 }
 
 /// Waits for a free connection slot, and evicts an idle client if possible.

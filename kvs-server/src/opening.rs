@@ -61,12 +61,16 @@ impl Opened {
 }
 
 /// Returns the current state of a member of a replicated store.
-type ReplicationSource = Arc<dyn Fn() -> Replication + Send + Sync>;
+pub(crate) type ReplicationSource = Arc<dyn Fn() -> Replication + Send + Sync>;
 
 /// The replication state, as this member reports it.
 pub(crate) struct Replication {
     pub(crate) status: status::Replication,
     received_store_id: Option<String>,
+    /// The index and the time of the last applied entry that may have changed a key.
+    pub(crate) last_change: Option<(u64, u64)>,
+    /// The addresses of the members that have announced their shutdown in the last seconds.
+    pub(crate) stopping_members: Vec<String>,
 }
 
 /// Opens the store, and creates or updates `identity.json` in the data directory.
@@ -166,7 +170,10 @@ fn open_member(
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
         let received_store_id = identity.map(|identity| identity.store_id);
-        Replication { status: member.report(), received_store_id }
+        // In this order, `last_change` includes all writes of the stopping members.
+        let stopping_members = member.stopping_members();
+        let last_change = member.last_change();
+        Replication { status: member.report(), received_store_id, last_change, stopping_members }
     };
     Ok((store, Arc::new(source), read_log, shard))
 }

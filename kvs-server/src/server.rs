@@ -4,7 +4,7 @@
 //!
 //! The server binds the client and admin ports before it opens the store, so that no data changes if one of these ports
 //! is in use. At shutdown, the server reports that it is not ready, stops accepting clients, completes pending requests
-//! and closes the engine.
+//! and closes the engine. A member of an archived store first waits for the last upload.
 //!
 //! Invariants:
 //! * no shutdown loses an acknowledged write;
@@ -14,13 +14,14 @@
 
 pub(crate) mod core_dumps;
 pub(crate) mod first_process;
+mod last_upload;
 mod observers;
 pub(crate) mod reload;
 mod shutdown;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 use kvs_engine::dynamic::Store;
@@ -57,6 +58,7 @@ use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
 use crate::stop::{Stop, Urgency};
 
+use last_upload::LastUpload;
 use observers::Observers;
 use reload::{Reloader, Source};
 use shutdown::{drain, engine_failure, exit_result};
@@ -139,6 +141,7 @@ impl Server {
             data_dir: DataDir { path: data_dir.to_owned(), engine },
             started: Instant::now(),
             open: OnceLock::new(),
+            unarchived_since: Mutex::default(),
         });
         let admin = settings.admin_addr.map(|addr| Admin::start(in_pod(addr), Arc::clone(&state))).transpose()?;
         let commit_groups = Arc::default();
@@ -214,7 +217,7 @@ impl Server {
         self.log_start();
 
         let Self { runtime, listener, state, checks, reloader, admin, .. } = self;
-        let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
+        let accepting = runtime.spawn(accept_clients(listener, checks.clone(), Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         runtime.spawn(Arc::clone(&shared).run_leftovers());
         if let Some(shard) = shard {
@@ -237,8 +240,11 @@ impl Server {
             stop.at_least(Urgency::Drain);
             reloading.abort();
             housekeeping.abort();
-            // The accept task exits by itself once a stop is requested. It returns no result.
-            let _ = accepting.await;
+            // The accept task exits by itself once a stop is requested.
+            let listener = accepting.await.ok().filter(|_| failure.is_none());
+            if let Some((listener, last_upload)) = listener.zip(LastUpload::of(&state, &shared)) {
+                last_upload.serve_archiver(listener, checks, &*store, stop).await;
+            }
             drain(&shared, failure.is_some(), stop).await;
             failure
         });

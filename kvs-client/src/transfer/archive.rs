@@ -4,11 +4,12 @@
 //!
 //! Invariants:
 //! * The archiver has no state but the listing of its target, so it can be killed at any time.
-//! * The servers never wait for it. A failure is retried and reported to them, unless only a user can end it.
+//! * The servers wait for it only when they stop. A failure is retried and reported to them, unless only a user can end it.
 
 mod base;
 mod claim;
 pub(crate) mod hand_over;
+mod last_upload;
 mod members;
 mod page;
 mod progress;
@@ -28,6 +29,7 @@ use crate::arguments::ArchiveFlags;
 use crate::connection::session::Session;
 use crate::connection::shards::{session_of, status};
 use crate::error::Error;
+use crate::interrupt::{DeferredSignals, TERMINATED};
 use crate::output::print_info;
 
 use base::Bases;
@@ -39,7 +41,10 @@ use tail::Tail;
 /// How often the map of the shards is read. The first seconds of a new shard can't be restored until it has a base.
 const MAP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until a signal, or until an error that a retry can't end.
+/// The task of each shard, by its number. A task ends when its receiver is dropped, and closes the channel when it ends.
+type Tails = BTreeMap<u32, oneshot::Receiver<Error>>;
+
+/// Runs until a signal, or until an error that a retry can't end. After SIGTERM, makes the last uploads first.
 pub(crate) async fn run(session: &mut Session, flags: &ArchiveFlags) -> Result<(), Error> {
     let target = Location::parse(&flags.target)?;
     print_info(&format!("archiving {} into {target}", session.target_name()));
@@ -48,18 +53,35 @@ pub(crate) async fn run(session: &mut Session, flags: &ArchiveFlags) -> Result<(
         let state = Arc::clone(&state);
         async move || retention::run(&state).await
     })?;
-    let (bases, mut members) = (Bases::start(Arc::clone(&state))?, Members::new(session.another()));
-    let mut tails: BTreeMap<u32, oneshot::Receiver<Error>> = BTreeMap::new();
+    let signals = DeferredSignals::begin();
+    let mut tails = Tails::new();
+    let result = signals.interruptible(follow_shards(session, &state, &mut tails)).await;
+    if matches!(result, Err(Error::Reported(TERMINATED))) {
+        print_info("making the last uploads; a second signal exits at once");
+        state.begin_shutdown();
+        let all_ended = async {
+            for tail in tails.values_mut() {
+                let _ = tail.await;
+            }
+        };
+        let _ = tokio::time::timeout(last_upload::DEADLINE, all_ended).await;
+    }
+    result
+}
+
+/// Keeps one task running for each shard, until an error is final.
+async fn follow_shards(session: &Session, state: &Arc<State>, tails: &mut Tails) -> Result<(), Error> {
+    let bases = Bases::start(Arc::clone(state))?;
+    let mut members = Members::new(session.another());
     loop {
         match shards(session, &mut members).await {
             Ok(shards) => {
                 state.report("the store", None::<Error>);
-                // A tail ends when its receiver is dropped.
                 tails.retain(|number, _| shards.contains_key(number));
                 for (number, session) in
                     shards.into_iter().filter(|(number, _)| !tails.contains_key(number)).collect::<Vec<_>>()
                 {
-                    let (state, bases, (sender, failure)) = (Arc::clone(&state), bases.clone(), oneshot::channel());
+                    let (state, bases, (sender, failure)) = (Arc::clone(state), bases.clone(), oneshot::channel());
                     in_thread(async move || Tail::new(state, bases, number, session).run(is_final, sender).await)?;
                     tails.insert(number, failure);
                 }

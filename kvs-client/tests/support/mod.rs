@@ -146,7 +146,7 @@ pub fn server() -> (Server, tempfile::TempDir) {
 
 /// A running `kvs-server`, killed when the test ends.
 pub struct Server {
-    process: ServerProcess,
+    pub process: ServerProcess,
     pub addr: SocketAddr,
 }
 

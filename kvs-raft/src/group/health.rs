@@ -95,6 +95,9 @@ pub(crate) fn report(node: &Node) -> Replication {
         failed_proposals,
         archive: node.frontend.store.notes.archive().as_deref().cloned(),
         sealed_for: node.frontend.store.ownership.sealed_for(),
+        has_stopping_member: !node.frontend.store.notes.stopping_members(node.own.clock.now()).is_empty(),
+        // The server sets this field.
+        unarchived_for_ms: None,
         warnings: Vec::new(),
     };
     Replication { warnings: warnings(node, &report), ..report }

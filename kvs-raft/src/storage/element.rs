@@ -98,6 +98,11 @@ impl<'a, A: MapAccess<'a>> MapAccess<'a> for Named<'a, A> {
 }
 
 impl Element {
+    /// Whether this is the only operation that changes nothing.
+    pub(crate) const fn is_read(&self) -> bool {
+        matches!(self, Self::Operation(Operation::Get { .. }))
+    }
+
     /// The element that stores `held` under a key, or removes the key.
     pub(crate) fn of(key: Vec<u8>, held: Option<Held>) -> Self {
         let Some(Held { value, expires_at, kind, .. }) = held else {

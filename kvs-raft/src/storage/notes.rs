@@ -1,28 +1,40 @@
 //! Defines `Notes`, which holds what the servers of a group have told all its members through the log. A note is a
 //! message on a reserved channel, so it changes no data and needs no level.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 use kvs_protocol::archive::Progress;
-use kvs_protocol::channels::{FORFEIT_NOTE, PROGRESS_NOTE};
+use kvs_protocol::channels::{FORFEIT_NOTE, PROGRESS_NOTE, STOPPING_NOTE};
 
+use crate::base::lock::Lock as _;
 use crate::storage::proposal::Message;
+
+/// How long the note of a stopping member holds, in milliseconds. The member repeats it much more often.
+const STOPPING_MS: u64 = 2_000;
 
 /// The last notes that this process has applied.
 #[derive(Default)]
 pub(crate) struct Notes {
     archive: ArcSwapOption<Progress>,
     is_forfeited: AtomicBool,
+    /// The address of each member that has announced its shutdown, and the time of its last note.
+    stopping: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Notes {
-    /// Records a note of a committed entry.
-    pub(crate) fn record(&self, Message { channel, payload, .. }: &Message) {
+    /// Records a note of a committed entry with the time `at`.
+    pub(crate) fn record(&self, Message { channel, payload, .. }: &Message, at: u64) {
         match &channel[..] {
             PROGRESS_NOTE => self.archive.store(serde_json::from_slice(payload).ok().map(Arc::new)),
             FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
+            STOPPING_NOTE => {
+                if let Ok(address) = serde_json::from_slice(payload) {
+                    self.stopping.locked().insert(address, at);
+                }
+            }
             _ => {}
         }
     }
@@ -35,6 +47,13 @@ impl Notes {
     /// Assumes an empty archive until the archiver reports.
     pub(crate) fn expect_archive(&self) {
         self.archive.rcu(|known| Some(known.clone().unwrap_or_default()));
+    }
+
+    /// The members that take no more writes, and wait for the archive. `now` is the time of the group.
+    pub(crate) fn stopping_members(&self, now: u64) -> Vec<String> {
+        let mut stopping = self.stopping.locked();
+        stopping.retain(|_, at| now < *at + STOPPING_MS);
+        stopping.keys().cloned().collect()
     }
 
     /// Whether a user has given up the keys of this shard, so that it may serve its slots without them.

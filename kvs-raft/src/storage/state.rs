@@ -162,7 +162,10 @@ fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::R
         }
         let mut announced = Announced::default();
         let Write { position, steps, is_raw } = Write::of(entry, before, |batch, now| {
-            batch.messages.retain(|message| !take_hidden(store, message));
+            batch.messages.retain(|message| !take_hidden(store, message, now));
+            if !batch.operations.iter().all(Element::is_read) {
+                store.last_change.record(entry.log_id.index(), now, &store.options.clock);
+            }
             announced = Announced::of(batch, now);
         })?;
         before = position;
@@ -186,10 +189,10 @@ fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::R
 }
 
 /// Records a message that is for the member itself. Returns `false` for a message that is for the feed.
-fn take_hidden(store: &CurrentStore, message: &Message) -> bool {
+fn take_hidden(store: &CurrentStore, message: &Message, at: u64) -> bool {
     match &message.channel {
         channel if channel.starts_with(RECEIPTS) => store.receipts.record(message),
-        channel if channel.starts_with(NOTES) => store.notes.record(message),
+        channel if channel.starts_with(NOTES) => store.notes.record(message, at),
         _ => return false,
     }
     true
@@ -215,6 +218,8 @@ impl State {
     fn read_position(&mut self) -> io::Result<()> {
         self.position = read(&self.store, POSITION_KEY)?;
         if let Some(position) = self.position {
+            // This process has not applied the entries up to here, so any of them may be a change.
+            self.store.last_change.record(position.index, position.at, &self.store.options.clock);
             self.record(position);
         }
         self.load_ownership().map(drop)

@@ -18,6 +18,7 @@ use crate::base::group_id::GroupId;
 use crate::base::platform::{self, random};
 use crate::ownership::fence::Fence;
 use crate::ownership::{Ownership, Wanted};
+use crate::storage::last_change::LastChange;
 use crate::storage::local_state::LocalState;
 use crate::storage::notes::Notes;
 use crate::storage::receipts::Receipts;
@@ -62,6 +63,7 @@ pub(crate) struct CurrentStore {
     pub(crate) feed: Arc<Feed>,
     pub(crate) receipts: Arc<Receipts>,
     pub(crate) notes: Notes,
+    pub(crate) last_change: LastChange,
     pub(crate) ownership: Arc<Ownership>,
 }
 
@@ -104,6 +106,7 @@ impl CurrentStore {
             feed,
             receipts: Arc::default(),
             notes: Notes::default(),
+            last_change: LastChange::default(),
             ownership,
         })
     }

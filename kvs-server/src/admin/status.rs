@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Instant;
 
 use kvs_engine::dynamic::Store;
@@ -32,6 +32,8 @@ pub(crate) struct AdminState {
     pub(crate) data_dir: DataDir,
     pub(crate) started: Instant,
     pub(crate) open: OnceLock<OpenState>,
+    /// When the shutdown began to wait for the archive; `None` unless the archive lacks writes meanwhile.
+    pub(crate) unarchived_since: Mutex<Option<Instant>>,
 }
 
 /// The part of `AdminState` that is available only after the store is open.
@@ -62,6 +64,10 @@ impl AdminState {
         open.volume.state().missing.into_iter().next()
     }
 
+    pub(crate) fn set_unarchived_since(&self, since: Option<Instant>) {
+        *self.unarchived_since.lock().unwrap_or_else(PoisonError::into_inner) = since;
+    }
+
     /// Why the server is not ready; `None` if it is ready.
     pub(super) fn not_ready_reason(&self) -> Option<String> {
         let state = self.health.state();
@@ -78,7 +84,11 @@ impl AdminState {
 
     /// The response to `/status`. The store's name and ids are null until the store is open.
     pub(super) fn status(&self) -> Status {
-        let Figures { mut engine, volume, shards, replication, .. } = self.figures();
+        let Figures { mut engine, volume, shards, mut replication, .. } = self.figures();
+        if let Some(replication) = &mut replication {
+            let since = *self.unarchived_since.lock().unwrap_or_else(PoisonError::into_inner);
+            replication.unarchived_for_ms = since.and_then(|since| since.elapsed().as_millis().try_into().ok());
+        }
         // Before the store is open, the number of keys is unknown. A zero would look as if all data were lost.
         engine.is_partial |= self.open.get().is_none();
         let mut statistics = engine.figures();

@@ -18,7 +18,7 @@ use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
-use super::{clock, fast_path, shards};
+use super::{archiver, clock, fast_path, shards};
 use crate::close_reason::CloseReason;
 use crate::handler::write_coalescer;
 use crate::responses::pending::{ResponseFormat, Task};
@@ -219,6 +219,10 @@ impl Intake {
                 self.await_rest_of_request(buffers, now);
                 return false;
             };
+            if self.serves_only_archiver(buffers) && !archiver::sends(&received) {
+                self.refuse_during_shutdown(buffers, received, now);
+                continue;
+            }
             match received {
                 Received::Nothing => {}
                 Received::Request(request, format) => {
@@ -231,6 +235,9 @@ impl Intake {
                     buffers.pipeline.push(Task::Run(request), format, now);
                 }
                 Received::Json(request, shard, format) => {
+                    if archiver::reads_log(&request) {
+                        buffers.pipeline.responses.activity.set_may_be_archiver();
+                    }
                     // The handler refuses a client that has not authenticated, and tells it nothing about shards.
                     let own = self.client.shared.handler.server_info().shards.as_deref();
                     let checked = if is_authenticated { shards::check(&request, shard, own) } else { Ok(()) };
@@ -251,6 +258,26 @@ impl Intake {
             self.request_began = None;
         }
         false
+    }
+
+    fn serves_only_archiver(&self, buffers: &Buffers) -> bool {
+        self.client.shared.connections.is_draining() && buffers.pipeline.responses.activity.may_be_archiver()
+    }
+
+    /// Ends the connection of a client that is not the archiver.
+    fn refuse_during_shutdown(&mut self, buffers: &mut Buffers, received: Received, now: Instant) {
+        match received {
+            Received::Nothing => {}
+            Received::Json(_, _, format) => {
+                let error = WireError::new(ErrorCode::ShuttingDown, "the server is shutting down; connect again");
+                self.end_with(buffers, CloseReason::Drain, error, format, now);
+            }
+            // A Redis library reconnects after a closed connection, but passes an error on to the application.
+            _ => {
+                self.stop(CloseReason::Drain);
+                buffers.reader.discard();
+            }
+        }
     }
 
     /// Starts the frame deadline if part of a request has arrived.

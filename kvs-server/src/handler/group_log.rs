@@ -1,5 +1,5 @@
 //! Serves the requests about the Raft log of a group: `log`, which the archiver sends, and `forfeit`. Also writes the
-//! notes by which all members learn of them, and of a flush.
+//! notes by which all members learn of them, of a flush, and of a shutdown.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -9,7 +9,7 @@ use kvs_engine::dynamic::Store;
 use kvs_engine::storage::Storage;
 use kvs_engine::{Completion, Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
-use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROGRESS_NOTE, SEAL_REQUEST};
+use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROGRESS_NOTE, SEAL_REQUEST, STOPPING_NOTE};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
@@ -29,7 +29,7 @@ const NO_LOG: &str = "this server has no Raft log; restart it as a group of one,
 
 /// The Raft log of this member.
 #[derive(Clone)]
-pub(super) struct GroupLog {
+pub(crate) struct GroupLog {
     store: Arc<dyn Store>,
     read: ReadLog,
     readers: Arc<Semaphore>,
@@ -58,6 +58,13 @@ impl GroupLog {
     /// must not prevent the flush, so it then has no mark.
     pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<()> {
         self.note_if_possible(FLUSH_NOTE, &flush)
+    }
+
+    /// Tells the group that the member with this address takes no more writes. Blocks until this member has applied the
+    /// note, and so all earlier entries.
+    pub(crate) fn announce_stop(&self, address: &str) -> kvs_engine::Result<()> {
+        self.note_if_possible(STOPPING_NOTE, &address)?;
+        (self.read)(None, &mut |_| Ok(())).map(drop)
     }
 
     fn forfeit(&self) -> Result<Reply, WireError> {

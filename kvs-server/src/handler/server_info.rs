@@ -122,5 +122,8 @@ fn replication_section(status: &Replication) -> Value {
     if let Some(archive) = &status.archive {
         section["archive"] = json!(archive);
     }
+    if status.has_stopping_member {
+        section["hasStoppingMember"] = json!(true);
+    }
     section
 }

@@ -18,6 +18,8 @@ pub(crate) struct ClientActivity {
     last_active: AtomicInstant,
     /// Whether the client is blocked, has subscribed or watches.
     is_listening: AtomicBool,
+    /// Whether the client has asked for the Raft log, or has connected during a shutdown.
+    may_be_archiver: AtomicBool,
 }
 
 impl ClientActivity {
@@ -39,6 +41,15 @@ impl ClientActivity {
     /// Records whether the client waits for other clients. Such a client is not idle.
     pub(crate) fn set_listening(&self, is_listening: bool) {
         self.is_listening.store(is_listening, Ordering::Relaxed);
+    }
+
+    /// Records that the client may be the archiver, whose connection a shutdown closes last.
+    pub(crate) fn set_may_be_archiver(&self) {
+        self.may_be_archiver.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn may_be_archiver(&self) -> bool {
+        self.may_be_archiver.load(Ordering::SeqCst)
     }
 
     /// Whether the client has ever sent a request. Requests of an unauthenticated client do not count.

@@ -22,10 +22,12 @@ pub(crate) struct Connections {
     open: Mutex<Open>,
     /// Whether the server is shutting down.
     draining: AtomicBool,
+    /// Whether the shutdown leaves the connections of the archiver open.
+    spares_archiver: AtomicBool,
     /// The Redis clients with lower connection numbers must leave.
     dismissed_below: AtomicU64,
-    /// Notified when the last connection is removed.
-    emptied: Notify,
+    /// Notified when a connection is removed during a shutdown.
+    removed: Notify,
     /// Throttles the log message about evicting an idle client.
     idle_closed: LogThrottle,
 }
@@ -56,6 +58,9 @@ impl Connections {
     }
 
     pub(crate) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
+        if self.is_draining() {
+            responses.activity.set_may_be_archiver();
+        }
         let mut open = self.lock();
         open.last += 1;
         let number = open.last;
@@ -104,8 +109,8 @@ impl Connections {
     pub(crate) fn remove(&self, number: u64) -> bool {
         let mut open = self.lock();
         let removed = open.clients.remove(&number);
-        if open.clients.is_empty() {
-            self.emptied.notify_waiters();
+        if self.is_draining() {
+            self.removed.notify_waiters();
         }
         removed.is_some_and(|entry| entry.is_evicted)
     }
@@ -118,6 +123,16 @@ impl Connections {
 
     pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst)
+    }
+
+    /// Chooses whether the next [`drain`](Self::drain) leaves the connections of the archiver open.
+    pub(crate) fn spare_archiver(&self, spares: bool) {
+        self.spares_archiver.store(spares, Ordering::SeqCst);
+    }
+
+    /// Whether a connection stays open during the shutdown.
+    pub(crate) fn is_spared(&self, responses: &ResponseQueue) -> bool {
+        self.spares_archiver.load(Ordering::SeqCst) && responses.activity.may_be_archiver()
     }
 
     /// Makes the open connections of Redis clients close after their pending responses.
@@ -137,21 +152,24 @@ impl Connections {
         }
     }
 
-    /// Aborts the connections that are still open. Returns how many it aborted.
+    /// Aborts the connections that are still open and not spared. Returns how many it aborted.
     pub(crate) fn abort_all(&self) -> usize {
         let open = self.lock();
-        open.clients.values().filter_map(|entry| entry.task.as_ref()).for_each(AbortHandle::abort);
-        open.clients.len()
+        let aborted: Vec<_> = open.clients.values().filter(|entry| !self.is_spared(&entry.responses)).collect();
+        for task in aborted.iter().filter_map(|entry| entry.task.as_ref()) {
+            task.abort();
+        }
+        aborted.len()
     }
 
-    /// Waits until no connection is open.
+    /// Waits until only spared connections are open. Call this after [`drain`](Self::drain).
     pub(crate) async fn all_closed(&self) {
         loop {
-            let emptied = self.emptied.notified();
-            if self.lock().clients.is_empty() {
+            let removed = self.removed.notified();
+            if self.lock().clients.values().all(|entry| self.is_spared(&entry.responses)) {
                 return;
             }
-            emptied.await;
+            removed.await;
         }
     }
 

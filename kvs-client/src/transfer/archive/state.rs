@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -34,6 +34,8 @@ pub(super) struct State {
     listed_at: Mutex<Option<Instant>>,
     /// No request to the target happens under this lock.
     known: Mutex<Known>,
+    /// When SIGTERM arrived.
+    signal_at: OnceLock<Instant>,
 }
 
 #[derive(Default)]
@@ -54,7 +56,16 @@ struct Known {
 impl State {
     pub(super) fn new(target: Location, keep: Duration, interval: Duration) -> Self {
         let (listed_at, known) = Default::default();
-        Self { target, keep, interval, pages: Semaphore::new(MAX_PAGES), listed_at, known }
+        Self { target, keep, interval, pages: Semaphore::new(MAX_PAGES), listed_at, known, signal_at: OnceLock::new() }
+    }
+
+    pub(super) fn begin_shutdown(&self) {
+        self.signal_at.get_or_init(Instant::now);
+    }
+
+    /// When SIGTERM arrived, if it has.
+    pub(super) fn signal_at(&self) -> Option<Instant> {
+        self.signal_at.get().copied()
     }
 
     /// The longest time between two objects of a shard.

@@ -17,6 +17,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::base::{self, Bases};
 use super::claim::Claim;
 use super::hand_over;
+use super::last_upload::{self, LastUpload};
 use super::members::Members;
 use super::page::{self, Position};
 use super::state::State;
@@ -36,6 +37,7 @@ pub(super) struct Tail {
     shard: u32,
     members: Members,
     claim: Claim,
+    last_upload: LastUpload,
     /// The last entry that the archive has, or does not need; `None` while the log has no timeline.
     position: Option<Position>,
     /// When the page of the last object was requested.
@@ -47,33 +49,84 @@ pub(super) struct Tail {
 
 impl Tail {
     pub(super) fn new(state: Arc<State>, bases: Bases, shard: u32, session: Session) -> Self {
-        let (members, claim, written_at) = (Members::new(session), Claim::new(shard), Instant::now());
-        Self { state, bases, shard, members, claim, position: None, written_at, purged_answers: 0, base: None }
+        Self {
+            state,
+            bases,
+            shard,
+            members: Members::new(session),
+            claim: Claim::new(shard),
+            last_upload: LastUpload::default(),
+            position: None,
+            written_at: Instant::now(),
+            purged_answers: 0,
+            base: None,
+        }
     }
 
-    /// Runs until an error is final, which it sends to `failure`, or until the receiver is dropped.
+    /// Runs until an error is final, which it sends to `failure`, until the receiver is dropped, or until the last upload
+    /// after SIGTERM.
     pub(super) async fn run(mut self, is_final: fn(&Error) -> bool, failure: oneshot::Sender<Error>) {
         let task = format!("shard {}", self.shard);
         while !failure.is_closed() {
             let began = Instant::now();
-            let pause = match self.step().await {
+            match self.step().await {
                 Ok(pause) => {
                     self.state.report(&task, self.claim.obstacle());
-                    pause.saturating_sub(began.elapsed())
+                    self.pause_until(began + pause).await;
                 }
                 Err(error) if is_final(&error) && self.members.is_at_home() => return drop(failure.send(error)),
                 Err(error) => {
                     self.state.report(&task, Some(&error));
-                    self.move_on();
-                    // A failure of the target must not make the servers read their log all the time.
-                    let is_of_target = matches!(error, Error::Storage { .. } | Error::Data(_));
-                    if is_of_target { self.state.interval } else { RETRY.min(self.state.interval) }
+                    self.pause_after(&error).await;
                 }
-            };
-            tokio::time::sleep(pause).await;
+            }
+            if self.may_exit() {
+                // The reports of the other shards still include this one.
+                return;
+            }
         }
         self.state.report(&task, None::<Error>);
         self.state.remove_shard(self.shard);
+    }
+
+    /// Whether SIGTERM has arrived, and this shard can expect no further upload.
+    fn may_exit(&self) -> bool {
+        self.state.signal_at().is_some_and(|at| self.claim.obstacle().is_some() || self.last_upload.is_done(at))
+    }
+
+    /// Whether the store or the archiver is about to stop.
+    fn must_hurry(&self) -> bool {
+        self.last_upload.has_stopping_member() || self.state.signal_at().is_some()
+    }
+
+    /// Waits for the next step. Returns early if the store or the archiver is about to stop.
+    async fn pause_until(&mut self, end: Instant) {
+        loop {
+            tokio::time::sleep(end.saturating_duration_since(Instant::now()).min(last_upload::INTERVAL)).await;
+            if self.last_upload.ask(&mut self.members.session).await.is_err() {
+                self.last_upload.record_server_failure();
+                return self.move_on();
+            }
+            if self.must_hurry() || Instant::now() >= end {
+                return;
+            }
+        }
+    }
+
+    /// Waits for the next step after a failed one.
+    async fn pause_after(&mut self, error: &Error) {
+        let is_of_target = matches!(error, Error::Storage { .. } | Error::Data(_));
+        // In a deleted namespace, the names of the members may no longer resolve, so a working connection must stay.
+        if !(is_of_target && self.must_hurry()) {
+            self.move_on();
+        }
+        if is_of_target {
+            // A failure of the target must not make the servers read their log all the time.
+            return self.pause_until(Instant::now() + self.state.interval).await;
+        }
+        self.last_upload.record_server_failure();
+        let pause = if self.must_hurry() { last_upload::INTERVAL } else { RETRY };
+        tokio::time::sleep(pause.min(self.state.interval)).await;
     }
 
     /// Archives the next page. Returns the time from its start until the next step.
@@ -165,6 +218,7 @@ impl Tail {
         self.state.has_changed(page.has_changes || !page.marks.is_empty() || has_new_base, self.written_at)
             || timeline.runs.last().is_none_or(|run| run.last != position.index)
             || page.seal.is_some()
+            || self.last_upload.has_stopping_member()
             || self.written_at.elapsed() >= self.state.idle_period()
     }
 
