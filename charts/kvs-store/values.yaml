@@ -31,6 +31,8 @@ replication: {}
 storage: {}
 # CPU and memory of the server's container: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}.
 resources: {}
+# CPU and memory of the archiver, of backups and of the Jobs of kubectl kvs, in the form of resources. Unset: small amounts.
+jobResources: {}
 # Service for clients: {type: ClusterIP, port: 4000, annotations: {}}.
 service: {}
 # Authentication of clients: {mode: Token, generateToken: true}, or tokenSecretRef for a Secret of your own.

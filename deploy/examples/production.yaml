@@ -12,6 +12,8 @@ spec:
   # Every write goes to a bucket outside the cluster, so that you can restore any second.
   archive:
     keep: 7d
+    # After a lost namespace, this manifest brings the store back with its data.
+    restoreIfEmpty: true
     target:
       objectStorage:
         bucket: shop-backups
@@ -25,6 +27,9 @@ spec:
   auth:
     mode: Token
     generateToken: true
+  # The token travels unencrypted, inside the cluster only. With cert-manager: {mode: Server, issuerRef: {name: ISSUER}}.
+  tls:
+    mode: Disabled
   # Prometheus gets the depth of these queues.
   queues: ["queue:default"]
   # Only these keys are ever evicted. Without maxDataBytes, they would make the volumes grow to growUpTo.

@@ -14,15 +14,18 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 use kvs_protocol::termination::{TerminationCause, TerminationMessage};
+use kvs_resources::reasons;
 
-use crate::pod_layout::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
+use backup_exit::RestoreField;
+
+use crate::pod_layout::{ARCHIVER_CONTAINER, BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::problem::{PodFailure, Problem};
 use crate::quantity::capacity;
 
 /// The condition reason for a full volume.
-pub const VOLUME_FULL: &str = "VolumeFull";
+pub const VOLUME_FULL: &str = reasons::VOLUME_FULL;
 /// The condition reason for an image that a node can't pull.
-pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
+pub const IMAGE_PULL_FAILED: &str = reasons::IMAGE_PULL_FAILED;
 /// The condition reason for a pod that is not ready, but shows no specific problem.
 pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
@@ -43,7 +46,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
                 "{name}: node {node} is unreachable, so Kubernetes can't confirm that the pod has stopped; {}",
                 release_advice(node)
             );
-            Problem::degrades("NodeLost", message)
+            Problem::degrades(reasons::NODE_LOST, message)
         });
     }
     if has(pod, "Ready") {
@@ -57,7 +60,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
         let message = format!(
             "{name}: node {node} does not respond, so the pod receives no requests; see kubectl describe node {node}"
         );
-        return Some(Problem::degrades("NodeSilent", message));
+        return Some(Problem::degrades(reasons::NODE_SILENT, message));
     }
     of_containers(pod)
         .or_else(|| of_scheduling(pod))
@@ -129,12 +132,12 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
         let message = format!("{name} is blocked until its scheduling gates are removed: {}", gates.join(", "));
         return Some(Problem::waits("SchedulingGated", message));
     }
-    let message = message_of(pod, "PodScheduled", "Unschedulable")?;
+    let message = message_of(pod, "PodScheduled", reasons::UNSCHEDULABLE)?;
     // The scheduler also reports Unschedulable for a few seconds while a PVC waits to be bound, which is normal. Only
     // the scheduler's message identifies this case.
     let waits_for_claim = message.contains("unbound immediate PersistentVolumeClaims");
     (!waits_for_claim)
-        .then(|| Problem::degrades("Unschedulable", format!("{name}: no node can run the pod: {message}")))
+        .then(|| Problem::degrades(reasons::UNSCHEDULABLE, format!("{name}: no node can run the pod: {message}")))
 }
 
 /// Explains why a PVC has no volume. Kubernetes fills in the default storage class, so a PVC without a class means that
@@ -147,14 +150,14 @@ fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
             "PVC {name} asks for a volume without a storage class, and none is free; create such a PersistentVolume, or delete \
              the store and the PVC, and recreate the store with another spec.storage.storageClassName"
         );
-        return Some(Problem::degrades("NoStorageClass", message));
+        return Some(Problem::degrades(reasons::NO_STORAGE_CLASS, message));
     }
     if class.is_empty() && spec.volume_name.is_none() {
         let message = format!(
             "PVC {name} has no storage class and the cluster has no default one; set a default storage class, or recreate the \
              store with spec.storage.storageClassName"
         );
-        return Some(Problem::degrades("NoStorageClass", message));
+        return Some(Problem::degrades(reasons::NO_STORAGE_CLASS, message));
     }
     let message = format!("PVC {name} of storage class {class} has no volume yet");
     capacity(claim).is_none().then(|| Problem::waits("WaitingForVolume", message))
@@ -170,10 +173,12 @@ fn of_containers(pod: &Pod) -> Option<Problem> {
     // A member becomes unready when its group loses the leader. An exit from before that time is not the cause.
     let server = server.into_iter().filter(|server| !was_ready(pod, server));
     let mut waiting = init.chain(server).chain(others).filter(|status| !status.ready);
-    waiting.find_map(|status| of_container(&pod.name_any(), status))
+    waiting.find_map(|status| of_container(pod, status))
 }
 
-fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
+fn of_container(pod: &Pod, status: &ContainerStatus) -> Option<Problem> {
+    let field = RestoreField::of(pod);
+    let pod = pod.name_any();
     let degrades = |reason, text: String| Problem::degrades(reason, format!("{pod}: {text}"));
     let ContainerStatus { name, image, .. } = status;
     let is_server = name == SERVER_CONTAINER;
@@ -183,7 +188,7 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
     let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
     let end = last_exit(status);
     if let Some(end) = end {
-        if let Some(problem) = backup_exit::of_restore(end).filter(|_| name == RESTORE_CONTAINER) {
+        if let Some(problem) = backup_exit::of_restore(end, field).filter(|_| name == RESTORE_CONTAINER) {
             return Some(degrades(problem.reason, problem.message));
         }
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
@@ -192,8 +197,15 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
             return Some(degrades(reason_of(&message), text));
         }
         if end.reason.as_deref() == Some("OOMKilled") {
-            let limit = if is_ours { "spec.resources.limits.memory" } else { "it" };
-            return Some(degrades("OutOfMemory", format!("{subject} was killed at its memory limit; raise {limit}")));
+            let limit = match name.as_str() {
+                SERVER_CONTAINER | RESTORE_CONTAINER => "spec.resources.limits.memory",
+                BACKUP_CONTAINER | ARCHIVER_CONTAINER => "spec.jobResources.limits.memory",
+                _ => "it",
+            };
+            return Some(degrades(
+                reasons::OUT_OF_MEMORY,
+                format!("{subject} was killed at its memory limit; raise {limit}"),
+            ));
         }
     }
     match status.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref()) {
@@ -204,14 +216,17 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
             Some(Problem { pod_failure: Some(PodFailure::ImagePull), ..degrades(IMAGE_PULL_FAILED, problem) })
         }
         Some("CreateContainerConfigError" | "CreateContainerError" | "RunContainerError") => Some(degrades(
-            "ContainerNotStarted",
+            reasons::CONTAINER_NOT_STARTED,
             format!("the node can't start {subject}; see kubectl describe pod {pod}"),
         )),
         // A crash-looping container runs for a while between two crashes, so check the restart count too.
         waiting if waiting == Some("CrashLoopBackOff") || (end.is_some() && status.restart_count >= LOOP_RESTARTS) => {
             let option = if is_server { String::new() } else { format!(" --container {name}") };
             let advice = format!("see kubectl logs --previous {pod}{option}");
-            Some(degrades("CrashLoop", format!("{subject} keeps crashing without reporting a reason; {advice}")))
+            Some(degrades(
+                reasons::CRASH_LOOP,
+                format!("{subject} keeps crashing without reporting a reason; {advice}"),
+            ))
         }
         _ => None,
     }
@@ -223,13 +238,13 @@ fn reason_of(message: &TerminationMessage) -> &'static str {
         return VOLUME_FULL;
     }
     match message.cause {
-        TerminationCause::Corruption => "LogCorrupted",
-        TerminationCause::Poisoned => "StorePoisoned",
+        TerminationCause::Corruption => reasons::LOG_CORRUPTED,
+        TerminationCause::Poisoned => reasons::STORE_POISONED,
         TerminationCause::ForeignVolume => "ForeignVolume",
-        TerminationCause::WrongEngine => "WrongEngine",
-        TerminationCause::BackupDamaged => "BackupDamaged",
-        TerminationCause::Configuration => "ConfigurationRefused",
-        TerminationCause::Failure => "ServerFailed",
+        TerminationCause::WrongEngine => reasons::WRONG_ENGINE,
+        TerminationCause::BackupDamaged => reasons::BACKUP_DAMAGED,
+        TerminationCause::Configuration => reasons::CONFIGURATION_REFUSED,
+        TerminationCause::Failure => reasons::SERVER_FAILED,
     }
 }
 

@@ -16,13 +16,9 @@ mod aliases;
 pub mod backup;
 pub mod cli;
 pub mod controllers;
-pub mod crd;
 pub mod diagnosis;
 pub mod error;
-pub mod names;
-pub mod pod_layout;
 pub mod problem;
-pub mod quantity;
 pub mod run;
 pub mod runtime;
 mod schedule_rules;
@@ -31,3 +27,4 @@ pub mod store;
 pub mod telemetry;
 
 pub use aliases::*;
+pub use kvs_resources::{crd, names, pod_layout, quantity};

@@ -25,6 +25,7 @@ mod part;
 pub mod pod_overrides;
 pub mod restarts;
 pub mod restore;
+mod restore_if_empty;
 mod restore_mark;
 pub mod secrets;
 mod shards;
@@ -133,11 +134,10 @@ impl StoreReconciler {
         outcome.failure = outcome.failure.or(token.err());
         let mut parts = Vec::new();
         if !outcome.conflicts.iter().any(NameConflict::blocks) {
-            parts.push(Box::pin(archive::reconcile(cluster, &valid, &observed, &evidence)).await?);
+            let has_pods = shards.has_pods || !observed.pods.is_empty();
+            parts.push(Box::pin(archive::reconcile(cluster, store, &valid, &observed, &evidence, has_pods)).await?);
             parts.push(tokens::reconcile(observer, store, &valid, &observed, evidence.is_whole).await?);
-            parts.push(
-                in_place::reconcile(observer, store, restore, shards.has_pods || !observed.pods.is_empty()).await?,
-            );
+            parts.push(in_place::reconcile(observer, store, restore, has_pods).await?);
         }
         let (part, followed_until) = Box::pin(hand_over::reconcile(store, &valid, &observed, &evidence)).await;
         parts.push(part);

@@ -114,10 +114,73 @@ async fn an_older_archiver_gets_the_files_of_the_keys_only_with_another_change()
         for list in ["/volumes", "/containers/0/volumeMounts", "/containers/0/env"] {
             archiver["spec"]["template"]["spec"].pointer_mut(list).unwrap().as_array_mut().unwrap().pop();
         }
+        archiver["status"] = json!({"availableReplicas": 1});
     });
     assert!(!has_files().await);
     world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("36h"));
     assert!(has_files().await);
+}
+
+/// A store with a `podTemplate`, and the archiver that operator 0.6.0 has built for it.
+fn released_archiver(available_replicas: u8) -> (World, Value) {
+    let released: Value = serde_yaml::from_str(include_str!("released/archiver-0.6.0.yaml")).unwrap();
+    let world = World::new(&released["spec"].to_string());
+    let mut archiver = released["archiver"].clone();
+    archiver["status"] = json!({"availableReplicas": available_replicas});
+    world.server.put(ARCHIVER, archiver);
+    (world, released["archiver"]["spec"]["template"].clone())
+}
+
+impl World {
+    async fn archiver_template(&self) -> Value {
+        self.reconcile("Archiving").await;
+        self.server.get(ARCHIVER).unwrap()["spec"]["template"].take()
+    }
+}
+
+#[tokio::test]
+async fn a_released_archiver_that_works_restarts_only_when_the_user_changes_something() {
+    let (world, released) = released_archiver(1);
+    for _ in 0..2 {
+        assert_eq!(world.archiver_template().await, released);
+    }
+    world.server.edit(STORE, |store| store["spec"]["archive"]["restoreIfEmpty"] = json!(true));
+    assert_eq!(world.archiver_template().await, released);
+    world.server.edit(STORE, |store| store["spec"]["podTemplate"]["spec"]["priorityClassName"] = json!("high"));
+    let changed = world.archiver_template().await;
+    assert_eq!(changed["spec"]["priorityClassName"], "high");
+    assert!(changed.to_string().contains("HTTPS_PROXY"), "{changed}");
+}
+
+#[tokio::test]
+async fn a_released_archiver_that_does_not_run_gets_the_settings_of_the_members() {
+    let (world, _) = released_archiver(0);
+    assert_eq!(world.archiver_template().await["spec"]["tolerations"][0]["key"], "dedicated");
+}
+
+#[tokio::test]
+async fn an_archiver_whose_pod_is_refused_is_explained() {
+    let world = World::new(&format!("{{{ARCHIVE}}}"));
+    world.reconcile("Archiving").await;
+    let refusal = json!({"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: team"});
+    world.server.edit(ARCHIVER, |archiver| archiver["status"] = json!({"conditions": [refusal]}));
+    let archiving = world.reconcile("Archiving").await.to_string();
+    assert!(archiving.contains("exceeded quota: team") && !archiving.contains("kubectl logs"), "{archiving}");
+}
+
+#[tokio::test]
+async fn each_new_warning_has_an_entry_in_the_status() {
+    let auth = "auth: {mode: Token, tokenSecretRef: {name: keys, key: token}}";
+    let reasons = async |spec: String| {
+        let world = World::new(&spec);
+        world.reconcile("ConfigurationWarning").await;
+        let warnings = world.server.get(STORE).unwrap()["status"]["warnings"].take();
+        Value::from_iter(warnings.as_array().into_iter().flatten().map(|warning| warning["reason"].clone()))
+    };
+    assert_eq!(reasons(format!("{{{auth}, image: kvs}}")).await, json!(["SpecMaySurprise", "TokenInTheClear"]));
+    assert_eq!(reasons(format!("{{{auth}, tls: {{mode: Disabled}}}}")).await, json!([]));
+    let open = format!("{{{auth}, tls: {{mode: Disabled}}, service: {{type: NodePort}}}}");
+    assert_eq!(reasons(open).await, json!(["TokenInTheClear"]));
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ mod golden;
 mod group;
 mod pods;
 mod previous;
+mod re_exports;
 mod reconcile;
 mod restore;
 mod shards;

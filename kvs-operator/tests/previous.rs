@@ -11,9 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kvs_operator::crd::KvsStore;
+use kvs_operator::crd::{BackupDirectory, KvsStore};
 use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
+use kvs_operator::store::restore::BootstrapSource;
 use kvs_operator::store::validate::{Settings, validate};
 
 /// The entries of a directory in the repository, sorted.
@@ -83,6 +84,20 @@ fn pod_templates_match_those_of_each_release() {
         let upgraded = reconcile(&store, &reconcile(&store, &before));
         assert_eq!(template(&upgraded), template(&before), "every pod restarts");
     }
+}
+
+#[test]
+fn a_running_restore_gets_the_variables_of_the_server_with_its_next_restart() {
+    let released: serde_json::Value = serde_yaml::from_str(include_str!("released/restore-0.6.0.yaml")).unwrap();
+    let mut store = support::store_with(&released["spec"].to_string());
+    let before: StatefulSet = serde_json::from_value(released["statefulSet"].clone()).unwrap();
+    let directory = BackupDirectory { claim_name: "backups".into(), path: "monday".into() };
+    let source = BootstrapSource::of_directory(&directory, None);
+    let observed = Observed { stateful_set: Some(before.clone()), source, ..Observed::default() };
+    let upgraded = |store: &KvsStore| template(&support::stateful_set(&support::valid(store), &observed));
+    assert_eq!(upgraded(&store), template(&before), "the restore starts again");
+    store.spec.scheduling.priority_class_name = Some("high".into());
+    assert_eq!(upgraded(&store).matches("HTTPS_PROXY").count(), 2);
 }
 
 #[test]

@@ -62,6 +62,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Archiving")].reason
+      name: Archive
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -85,6 +88,11 @@ spec:
                     maxLength: 5
                     pattern: ^[1-9][0-9]{0,3}[mhd]$
                     type: string
+                  restoreIfEmpty:
+                    description: |-
+                      If true, a store without volumes first restores latest from this archive. It starts empty only if the archive is
+                      empty, and otherwise waits and says why. spec.bootstrap takes precedence. Setting the field restarts no pod.
+                    type: boolean
                   target:
                     description: |-
                       Where the archive is written to. A bucket can also hold the store's backups. A PVC with ReadWriteOnce can't,
@@ -612,6 +620,38 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              jobResources:
+                description: |-
+                  Resource requests and limits of the pods beside the members: the archiver, backups, and the Jobs and scratch
+                  stores of kubectl kvs. By default, they request 10m of CPU and 32Mi of memory, and have at most the limits of a member.
+                properties:
+                  limits:
+                    additionalProperties:
+                      maxLength: 32
+                      not:
+                        maxLength: 0
+                        maximum: 0
+                        minLength: 1
+                        minimum: 1
+                      pattern: ^([0-9]*\.)?[0-9]+(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Resource limits.
+                    maxProperties: 16
+                    type: object
+                  requests:
+                    additionalProperties:
+                      maxLength: 32
+                      not:
+                        maxLength: 0
+                        maximum: 0
+                        minLength: 1
+                        minimum: 1
+                      pattern: ^([0-9]*\.)?[0-9]+(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: 'Resource requests, for example {cpu: 500m, memory: 512Mi}.'
+                    maxProperties: 16
+                    type: object
+                type: object
               journals:
                 description: |-
                   If false, busy collections log whole pages. That is slower, but a server of version 0.4.0 can still open the
@@ -895,7 +935,9 @@ spec:
                 pattern: ^[Ag$lshzxeKEtdn]{1,14}$
                 type: string
               podTemplate:
-                description: Overrides for the pod template.
+                description: |-
+                  Overrides for the pod template. The archiver, backups and the Jobs of kubectl kvs get its labels, annotations,
+                  placement, name resolution and security settings, and the environment variables of the container kvs-server.
                 properties:
                   metadata:
                     description: Labels and annotations of the pods.
@@ -1335,7 +1377,7 @@ spec:
                 - required:
                   - mode
                 - maxProperties: 0
-                description: 'TLS for client connections. Unset: plain TCP.'
+                description: 'TLS for client connections. Unset: plain TCP, with a warning if clients send a token.'
                 properties:
                   issuerRef:
                     description: The cert-manager issuer of the certificate. The certificate is stored in the Secret NAME-tls.
@@ -1785,6 +1827,24 @@ spec:
               version:
                 description: Tag of the server image.
                 type: string
+              warnings:
+                description: Each warning of the condition ConfigurationWarning, with its own reason.
+                items:
+                  description: A setting that is valid, but may be unintended.
+                  properties:
+                    message:
+                      description: The setting, and how to change it.
+                      type: string
+                    reason:
+                      description: The kind of the warning, in one word.
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

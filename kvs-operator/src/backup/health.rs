@@ -4,6 +4,7 @@
 //! would then fail the next deployment.
 
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
 use crate::crd::KvsBackup;
 use crate::problem::Problem;
@@ -25,7 +26,7 @@ pub(super) fn condition(problem: Option<Problem>, backups: &[&KvsBackup]) -> Con
 
 /// Quotes the cause of a backup that is neither running nor complete.
 fn of_backup(backup: &KvsBackup, reason: &'static str, verb: &str) -> Option<Problem> {
-    let complete = backup.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == "Complete")?;
+    let complete = backup.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == reasons::COMPLETE)?;
     let message = format!("KvsBackup {} {verb} ({}): {}", backup.name_any(), complete.reason, complete.message);
     (complete.status != "True" && complete.reason != "Running").then(|| Problem::degrades(reason, message))
 }

@@ -1,22 +1,21 @@
 //! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume or
 //! bucket. The pod then deletes the older backups in `spec.replaces`. This module is pure.
 //!
-//! Invariants: the pod satisfies the Pod Security Standard `restricted`, and has a read-only root file system and no
-//! token for the Kubernetes API. It has the store's resources, labels and annotations, so that quotas and policies
-//! treat it like a member. A failed attempt leaves the cause in its termination message. If an attempt finds that the
-//! backup is already complete, it reports that backup again.
+//! Invariants: a failed attempt leaves the cause in its termination message. If an attempt finds that the backup is
+//! already complete, it reports that backup again.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
-use k8s_openapi::api::core::v1::{Container, EnvVar, PodTemplateSpec};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
+use kvs_resources::pods::Size;
 
 use crate::crd::KvsBackup;
 use crate::names;
 use crate::pod_layout::{BACKUP_CONTAINER, CA_KEY, CERTIFICATE_KEY, TERMINATION_LOG};
-use crate::store::client_pod::{self, CLIENT_BINARY, ClientPod};
+use crate::store::client_pod::{CLIENT_BINARY, ClientPod};
 use crate::store::validate::ValidStore;
 
 // Aliases with the names of version 0.1.0.
@@ -66,7 +65,7 @@ pub fn path(backup: &KvsBackup) -> String {
 
 /// The mount path of the backup's volume, or the URL of its bucket.
 pub(super) fn root(backup: &KvsBackup) -> String {
-    client_pod::root(&backup.spec.target)
+    backup.spec.target.root()
 }
 
 /// Builds the Job that backs up `store`.
@@ -86,7 +85,7 @@ pub(super) fn build_without_ca(backup: &KvsBackup, store: &ValidStore) -> Job {
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup, store);
-    variables.push(enabled(EXISTING_ONLY));
+    variables.push((EXISTING_ONLY, "true"));
     let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables, CA_KEY);
     if let Some(spec) = &mut job.spec {
         (spec.backoff_limit, spec.ttl_seconds_after_finished) = (Some(0), Some(SEARCH_TTL_SECONDS));
@@ -123,7 +122,7 @@ pub fn ended(job: &Job) -> Option<Result<(), &str>> {
 }
 
 /// `trusted` is the key of the TLS Secret with which the client verifies the server.
-fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, trusted: &str) -> Job {
+fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<(&str, &str)>, trusted: &str) -> Job {
     let mut annotations = store.common_annotations();
     annotations.insert(CLEAN_UP.to_owned(), "true".to_owned());
     Job {
@@ -149,16 +148,18 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, tr
     }
 }
 
-fn template(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, trusted: &str) -> PodTemplateSpec {
-    let pod = ClientPod { store, target: &backup.spec.target, trusted };
-    let (directory, log) =
-        (format!("{}/{}", root(backup), path(backup)), format!("--termination-log={TERMINATION_LOG}"));
+fn template(backup: &KvsBackup, store: &ValidStore, variables: Vec<(&str, &str)>, trusted: &str) -> PodTemplateSpec {
+    let client = ClientPod { store, target: &backup.spec.target, trusted };
+    let directory = format!("{}/{}", root(backup), path(backup));
+    let log = format!("--termination-log={TERMINATION_LOG}");
     let words = [CLIENT_BINARY, "backup", &directory, "--parents", "--reuse", &log].map(str::to_owned);
     let removals = backup.spec.replaces.iter().map(|name| format!("--remove={name}"));
-    let command = words.into_iter().chain(pod.flags()).chain(removals).collect();
-    let container = Container { env: Some(variables), ..store.base_container(BACKUP_CONTAINER, command) };
-    // Never restart the container in the same pod, so that each attempt keeps its termination message.
-    pod.template(container, "Never", labels(backup, BTreeMap::new()))
+    let command = words.into_iter().chain(client.flags()).chain(removals).collect();
+    let mut pod = client.pod(BACKUP_CONTAINER, command, Size::Small).with_labels(labels(backup, BTreeMap::new()));
+    for (name, value) in variables {
+        pod = pod.with_variable(name, value);
+    }
+    pod.build()
 }
 
 /// The image of a Job's container.
@@ -166,16 +167,12 @@ pub(super) fn image(job: &Job) -> Option<&str> {
     job.spec.as_ref()?.template.spec.as_ref()?.containers.first()?.image.as_deref()
 }
 
-fn environment(backup: &KvsBackup, store: &ValidStore) -> Vec<EnvVar> {
+fn environment<'a>(backup: &KvsBackup, store: &'a ValidStore) -> Vec<(&'static str, &'a str)> {
     // Schedules of two clusters may share a volume and use the same backup names. A scheduled backup therefore never
     // adopts an existing backup, and removes only backups of its own store.
     let is_scheduled = backup.labels().contains_key(names::BACKUP_SCHEDULE);
-    let owner = EnvVar { value: store.config.store.clone(), ..enabled(OF_STORE) };
-    vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING }), owner]
-}
-
-fn enabled(name: &str) -> EnvVar {
-    EnvVar { name: name.to_owned(), value: Some("true".to_owned()), value_from: None }
+    let mode = if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING };
+    vec![(mode, "true"), (OF_STORE, store.config.store.as_deref().unwrap_or_default())]
 }
 
 /// Adds the operator's labels to those of the user.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
+use kvs_resources::reasons;
 
 use super::health::{self, HEALTHY};
 use super::loss::{self, KEYS_LOST};
@@ -33,9 +34,6 @@ use crate::schedule_rules::former::{self, directory, newest_first, scheduled_at}
 /// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the Jobs of later backups
 /// remove the rest.
 const MAX_REPLACED: usize = 32;
-
-/// The type of the condition that reports retained backups of a former store (see `schedule_rules/former.rs`).
-const STORE_REPLACED: &str = "StoreReplaced";
 
 /// The actions that one reconcile of a schedule must perform.
 #[derive(Debug)]
@@ -75,7 +73,7 @@ pub(super) fn plan_with(
     let previous = schedule.status.clone().unwrap_or_default();
     let mut backups: Vec<&KvsBackup> = backups.iter().collect();
     newest_first(&mut backups);
-    let complete: Vec<&KvsBackup> = backups.iter().copied().filter(|backup| backup.has("Complete")).collect();
+    let complete: Vec<&KvsBackup> = backups.iter().copied().filter(|backup| backup.has(reasons::COMPLETE)).collect();
     let former = former::of_former_store(&complete);
     let is_present = |backup: &&KvsBackup| !former.iter().any(|kept| std::ptr::eq(*kept, *backup));
     let present: Vec<&KvsBackup> = complete.iter().copied().filter(is_present).collect();
@@ -115,7 +113,7 @@ pub(super) fn plan_with(
         false => ConditionValue::no(scheduled.reason, &scheduled.message),
     };
     conditions.set("Scheduled", scheduled);
-    conditions.set(STORE_REPLACED, store_replaced(&former));
+    conditions.set(reasons::STORE_REPLACED, store_replaced(&former));
     conditions.set(HEALTHY, healthy);
     conditions.set(KEYS_LOST, loss::condition(&before_loss));
     events.append(&mut conditions.events);
@@ -161,7 +159,8 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
          are kept and do not count for keep.last. The newest of them is {name}: restore it with spec.bootstrap of a new store, \
          or delete these KvsBackups if you do not need them"
     );
-    ConditionValue::yes("OtherStoreId", &message).with_event(Trigger::Changed, Event::warning(STORE_REPLACED, message))
+    ConditionValue::yes("OtherStoreId", &message)
+        .with_event(Trigger::Changed, Event::warning(reasons::STORE_REPLACED, message))
 }
 
 /// Builds the backup for a scheduled time. Its `spec.replaces` lists the oldest backups in `complete`, whose data its
@@ -204,7 +203,7 @@ fn superseded(backups: &[&KvsBackup], complete: &[&KvsBackup]) -> Vec<(String, S
     let newest = complete.first().and_then(|backup| scheduled_at(backup));
     let is_superseded = |backup: &&&KvsBackup| {
         let is_replaced = complete.iter().any(|newer| former::has_removed(newer, backup));
-        is_replaced || (backup.has("Failed") && scheduled_at(backup) < newest)
+        is_replaced || (backup.has(reasons::FAILED) && scheduled_at(backup) < newest)
     };
     let old = backups.iter().filter(is_superseded).filter(|backup| backup.metadata.deletion_timestamp.is_none());
     old.map(|backup| (backup.name_any(), backup.uid().unwrap_or_default())).collect()

@@ -7,6 +7,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kvs_protocol::backup_record::BackupReport;
+use kvs_resources::reasons;
 
 use super::plan::{Evidence, Observed, PodResult, Step};
 use super::report::Report;
@@ -96,8 +97,8 @@ pub(super) fn report_with(
         }
     };
     let mut conditions = Conditions::new(&previous.conditions, backup.metadata.generation, now);
-    conditions.set("Complete", complete);
-    conditions.set("Failed", failed);
+    conditions.set(reasons::COMPLETE, complete);
+    conditions.set(reasons::FAILED, failed);
     (KvsBackupStatus { conditions: conditions.list, ..status }, conditions.events.pop())
 }
 
@@ -190,7 +191,7 @@ fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
     };
     if path == job::path(backup) {
         let message = format!("{files} files with {bytes} bytes are in {place}");
-        return ConditionValue::yes("Complete", message).inform(Trigger::Changed);
+        return ConditionValue::yes(reasons::COMPLETE, message).inform(Trigger::Changed);
     }
     let made = report.made_at.map_or_else(|| "earlier".to_owned(), |time| format!("at {}", seconds(time)));
     let store_id = report.store_id.as_deref().unwrap_or("unknown");
@@ -198,7 +199,7 @@ fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
         "{place} already holds a backup of this name: {bytes} bytes, made {made}, storeId {store_id}. It was checked, \
          can be restored, and was not overwritten. To back up the present data, create a KvsBackup of another name"
     );
-    ConditionValue::yes("BackupFound", message).warn()
+    ConditionValue::yes(reasons::BACKUP_FOUND, message).warn()
 }
 
 /// Whether a manually created backup has waited for `LONGEST_WAIT` without getting a Job.

@@ -3,15 +3,30 @@
 //! Invariant: an explanation advises fields of a resource, and never a flag of kvs-client or kvs-server, because the
 //! reader can't change the container's command.
 
-use k8s_openapi::api::core::v1::ContainerStateTerminated;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kvs_protocol::termination::{Refusal, TerminationMessage};
 use serde_json::Value;
 
-use crate::pod_layout::BACKUP_MOUNT;
+use crate::pod_layout::{BACKUP_MOUNT, RESTORE_IF_EMPTY_FLAG};
 use crate::problem::Problem;
 
 /// The exit code of both programs for an unknown flag.
 const USAGE_EXIT_CODE: i32 = 2;
+
+/// The field of the spec that has caused a restore.
+#[derive(Clone, Copy)]
+pub(super) enum RestoreField {
+    Bootstrap,
+    RestoreIfEmpty,
+}
+
+impl RestoreField {
+    pub(super) fn of(pod: &Pod) -> Self {
+        let containers = pod.spec.iter().flat_map(|pod| pod.init_containers.iter().flatten());
+        let mut words = containers.flat_map(|container| container.command.iter().flatten());
+        if words.any(|word| word == RESTORE_IF_EMPTY_FLAG) { Self::RestoreIfEmpty } else { Self::Bootstrap }
+    }
+}
 
 /// A failure of object storage.
 struct StorageFailure {
@@ -46,7 +61,8 @@ const STORAGE_FAILURES: [StorageFailure; 6] = [
     StorageFailure {
         reason: "Unreachable",
         words: "the object storage is unreachable",
-        advice: "check objectStorage.endpoint, and that no NetworkPolicy blocks the pod's egress",
+        advice: "check objectStorage.endpoint, any HTTPS_PROXY in podTemplate, and that no NetworkPolicy blocks the \
+                 pod's egress",
     },
     StorageFailure {
         reason: "CertificateUntrusted",
@@ -86,13 +102,20 @@ pub(crate) fn of_backup(end: &ContainerStateTerminated) -> (Option<&'static str>
 }
 
 /// Explains the failures of `kvs-server restore` that a running server does not have.
-pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
+pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) -> Option<Problem> {
     let Some(TerminationMessage { text, .. }) = end.message.as_deref().and_then(TerminationMessage::parse) else {
         return (end.exit_code == USAGE_EXIT_CODE).then(image_too_old);
     };
     let detail = end.message.as_deref().and_then(TerminationMessage::detail);
     if let Some(refusal) = detail.map_or_else(|| Refusal::of_older_text(&text), |name| name.parse().ok()) {
-        return Some(Problem::degrades(refusal.into(), explain_refusal(refusal, &text)));
+        let message = match field {
+            RestoreField::Bootstrap => explain_refusal(refusal, &text),
+            RestoreField::RestoreIfEmpty => format!(
+                "{text}. The store waits, because archive.restoreIfEmpty is set; to choose the data yourself, see kubectl \
+                 kvs backups, and run kubectl kvs restore --in-place --until"
+            ),
+        };
+        return Some(Problem::degrades(refusal.into(), message));
     }
     if text.contains(BACKUP_MOUNT) && text.contains("(os error 13)") {
         let message = format!(
@@ -122,15 +145,16 @@ fn explain_refusal(refusal: Refusal, text: &str) -> String {
 }
 
 fn image_too_old() -> Problem {
-    let message = "the store's image is too old for objectStorage and bootstrap.newest; set spec.image to the server \
-                   image of the operator's version, or leave it out and run kubectl rollout restart on the StatefulSet";
+    let message = "the store's image is too old for objectStorage, bootstrap.newest or archive.restoreIfEmpty; set \
+                   spec.image to the server image of the operator's version, or leave it out and run kubectl rollout \
+                   restart on the StatefulSet";
     Problem::degrades("ImageTooOld", message)
 }
 
 fn without_message(end: &ContainerStateTerminated) -> String {
     match end.reason.as_deref().unwrap_or("Error") {
         "OOMKilled" => {
-            "the pod was killed at its memory limit; raise the store's spec.resources.limits.memory".to_owned()
+            "the pod was killed at its memory limit; raise the store's spec.jobResources.limits.memory".to_owned()
         }
         reason => {
             format!("the pod ended with exit code {} ({reason}) and without a termination message", end.exit_code)
@@ -157,6 +181,10 @@ mod tests {
 
     fn exit(exit_code: i32, message: &str) -> ContainerStateTerminated {
         ContainerStateTerminated { exit_code, message: Some(message.to_owned()), ..ContainerStateTerminated::default() }
+    }
+
+    fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
+        super::of_restore(end, RestoreField::Bootstrap)
     }
 
     fn backup(error: &Value) -> (Option<&'static str>, String) {

@@ -10,7 +10,7 @@
 //!   changes only in fields that the manifest sets.
 
 mod addons;
-mod config_hash;
+pub(super) mod config_hash;
 mod network_policy;
 mod placement;
 mod pod_template;
@@ -31,7 +31,7 @@ use serde_json::Value;
 
 pub use server_image::server_image;
 
-use server_image::RESTARTED_AT;
+use server_image::{Defaults, RESTARTED_AT};
 
 use super::fallback::Fallback;
 use super::observe::Observed;
@@ -138,11 +138,12 @@ pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
 /// Like [`build`], with the pod template to use while the new one fails.
 pub(super) fn build_with(store: &ValidStore, observed: &Observed, fallback: Option<&Fallback>) -> Vec<Manifest> {
     let live = observed.stateful_set.as_ref();
-    let mut set = server_image::choose(store, observed, |store, placement| {
+    let mut set = server_image::choose(store, observed, |store, Defaults { placement, restore_inherits }| {
         let config_hash = config_hash::of(&store.config, live);
         let template = pod_template::build(store, &config_hash, observed, placement);
         let mut set = stateful_set::build(store, template, live);
-        observed.source.add_to(store, &mut set, live, &observed.pods);
+        let of_restore = if restore_inherits { store } else { &store.without_inherited_settings() };
+        observed.source.add_to(of_restore, &mut set, live, &observed.pods);
         set
     });
     fallback.into_iter().for_each(|fallback| fallback.apply_to(&mut set, live));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Event, Secret};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
+use kvs_resources::reasons;
 
 use super::fallback::Fallback;
 use super::group::View;
@@ -30,19 +31,6 @@ pub(super) const CAUSE_DEADLINE: Duration = Duration::from_secs(20);
 pub(super) const PROGRESS_DEADLINE: Duration = Duration::from_secs(180);
 /// The times without progress at which a store is reconciled again. No watch reports a deadline or an event.
 const CHECKS: [Duration; 4] = [ELECTION_DEADLINE, CAUSE_DEADLINE, Duration::from_secs(60), PROGRESS_DEADLINE];
-
-/// The condition reason for a group in which most members have lost their data.
-pub(super) const MAJORITY_LOST: &str = "MajorityLost";
-/// The condition reason for members that can't reach each other.
-pub(super) const MEMBER_UNREACHABLE: &str = "MemberUnreachable";
-/// The condition reason for a group without a leader.
-pub(super) const NO_LEADER: &str = "NoLeader";
-/// The condition reason for a pod that the API server rejects.
-pub(super) const POD_REFUSED: &str = "PodRefused";
-/// The condition reason for a deleted pod that outlives its grace period.
-pub(super) const POD_NOT_STOPPING: &str = "PodNotStopping";
-/// The condition reason for a store that makes no progress.
-pub(super) const STALLED: &str = "Stalled";
 
 /// The evidence about one store.
 #[derive(Debug, Clone, Default)]
@@ -115,9 +103,14 @@ impl Evidence {
 /// that its start does not clear the condition Degraded.
 fn time_already_reported(store: &KvsStore) -> Duration {
     match find_condition(store.conditions(), ConditionType::Degraded).map(|degraded| degraded.reason.as_str()) {
-        Some(STALLED) => PROGRESS_DEADLINE,
+        Some(reasons::STALLED) => PROGRESS_DEADLINE,
         Some(
-            MAJORITY_LOST | MEMBER_UNREACHABLE | NO_LEADER | POD_REFUSED | POD_NOT_STOPPING | "ContainerNotStarted",
+            reasons::MAJORITY_LOST
+            | reasons::MEMBER_UNREACHABLE
+            | reasons::NO_LEADER
+            | reasons::POD_REFUSED
+            | reasons::POD_NOT_STOPPING
+            | reasons::CONTAINER_NOT_STARTED,
         ) => CAUSE_DEADLINE,
         _ => Duration::ZERO,
     }

@@ -16,6 +16,13 @@ pub(super) fn store(spec: Value) -> KvsStore {
     serde_json::from_value(store).unwrap()
 }
 
+/// A store of one member with an archive in a bucket.
+pub(super) fn archived() -> ValidStore {
+    let target = json!({"objectStorage": {"bucket": "shop", "credentialsSecretRef": {"name": "keys"}}});
+    let store = store(json!({"archive": {"target": target, "keep": "36h"}}));
+    validate(&store, &Settings { server_image: "kvs:1".into() }).unwrap()
+}
+
 /// The pod of a member whose server has started.
 pub(super) fn pod(ordinal: usize, revision: &str, is_ready: bool) -> Pod {
     let ready = if is_ready { "True" } else { "False" };

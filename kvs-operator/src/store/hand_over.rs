@@ -3,8 +3,9 @@
 //!
 //! Invariant: `Following` holds only if the standby has just responded, with a recent entry and without a problem.
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kvs_protocol::hand_over::{Following, MAX_STANDBY_LAG_MS};
+use kvs_resources::reasons;
 
 use super::evidence::Evidence;
 use super::member_poller::poll_standby;
@@ -12,10 +13,14 @@ use super::observe::Observed;
 use super::part::{Part, RETRY};
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
-use crate::crd::{FOLLOWING, HANDED_OVER, KvsStore};
+use crate::crd::KvsStore;
 use crate::diagnosis::explain;
 use crate::problem::{Effect, Problem};
 use crate::runtime::condition::ConditionValue;
+
+/// How long a standby that has followed may fail before it is degraded. A restore of the running store interrupts the
+/// archive for some seconds.
+const INTERRUPTION: SignedDuration = SignedDuration::from_secs(30);
 
 /// The name of a store that waits for a hand-over.
 pub(super) fn standby_name<'a>(store: &'a ValidStore, observed: &Observed) -> Option<&'a str> {
@@ -44,13 +49,26 @@ pub(super) async fn reconcile(
     let of_pod = || explain(observed.pods.first()?, None).filter(|problem| problem.effect != Effect::Waits);
     let (value, fault) = match (observed.source.problem().cloned().or_else(of_pod), problem(report, until)) {
         (Some(cause), _) => (ConditionValue::because_of(&cause), None),
-        (None, Some(own)) => (ConditionValue::because_of(&own), Some(own).filter(|own| own.effect != Effect::Waits)),
+        (None, Some(own)) => (ConditionValue::because_of(&own), Some(own).filter(|own| is_fault(store, own))),
         (None, None) => {
             let message = format!("The standby {name} keeps up with the archive, and starts after a hand-over to it");
-            (ConditionValue::yes("Following", message), None)
+            (ConditionValue::yes(reasons::FOLLOWING, message), None)
         }
     };
-    (Part { condition: Some((FOLLOWING, value)), fault, next_reconcile: Some(RETRY) }, until.map(|it| it.to_string()))
+    (
+        Part { condition: Some((reasons::FOLLOWING, value)), fault, next_reconcile: Some(RETRY) },
+        until.map(|it| it.to_string()),
+    )
+}
+
+/// Whether a problem of a standby needs a user.
+fn is_fault(store: &KvsStore, problem: &Problem) -> bool {
+    let has_followed = store.status.as_ref().is_some_and(|status| status.followed_until.is_some());
+    let following = store.conditions().iter().find(|condition| condition.type_ == reasons::FOLLOWING);
+    let failing_since = following.filter(|it| it.status == "False").map(|it| it.last_transition_time.0);
+    let is_short = failing_since.is_none_or(|since| Timestamp::now().duration_since(since) < INTERRUPTION);
+    let is_interrupted = problem.reason == reasons::STANDBY_FAILING && has_followed && is_short;
+    problem.effect != Effect::Waits && !is_interrupted
 }
 
 /// Why a standby does not keep up. `until` is the time of the last entry that it has ever reported.
@@ -58,7 +76,7 @@ fn problem(report: Option<Following>, until: Option<Timestamp>) -> Option<Proble
     let late = until.filter(|until| Timestamp::now().duration_since(*until).as_millis() > MAX_STANDBY_LAG_MS.into());
     let cause = match report {
         Some(Following { problem: Some(problem), .. }) => {
-            return Some(Problem::degrades("StandbyFailing", format!("The standby can't follow: {problem}")));
+            return Some(Problem::degrades(reasons::STANDBY_FAILING, format!("The standby can't follow: {problem}")));
         }
         Some(Following { at_ms: Some(_), .. }) if late.is_none() => return None,
         Some(Following { at_ms: Some(_), .. }) => "it is catching up, or the running store no longer archives",
@@ -66,7 +84,9 @@ fn problem(report: Option<Following>, until: Option<Timestamp>) -> Option<Proble
         None => "its pod does not respond at the admin port",
     };
     Some(match late {
-        Some(until) => Problem::degrades("StandbyLate", format!("The standby lacks the writes since {until}; {cause}")),
+        Some(until) => {
+            Problem::degrades(reasons::STANDBY_LATE, format!("The standby lacks the writes since {until}; {cause}"))
+        }
         None => Problem::waits("StandbyStarting", format!("The standby does not follow yet; {cause}")),
     })
 }
@@ -78,5 +98,5 @@ pub(super) fn sealed(evidence: &Evidence) -> Option<Problem> {
         "The store was handed over to {to}, and serves no key; when {to} serves, delete this store and its PVCs. If {to} \
          does not start, kubectl kvs restore --in-place --until latest cancels the hand-over"
     );
-    Some(Problem::degrades(HANDED_OVER, message))
+    Some(Problem::degrades(reasons::HANDED_OVER, message))
 }

@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::kubernetes::in_place::{ANNOTATION, CONTAINER, Plan, Restore, State, Step};
+use kvs_resources::reasons;
 use serde_json::json;
 
 use super::evidence::{CAUSE_DEADLINE, PROGRESS_DEADLINE};
@@ -22,11 +23,6 @@ use crate::error::Error;
 use crate::names;
 use crate::problem::Problem;
 use crate::runtime::reporter::Event;
-
-/// The condition reason for a restore that no command continues.
-const INTERRUPTED: &str = "RestoreInterrupted";
-/// The condition reason for a restore with a Job that has failed or can't run.
-const STUCK: &str = "RestoreStuck";
 
 /// The latest restore of a store.
 pub(super) fn of(store: &KvsStore) -> Option<Restore> {
@@ -93,7 +89,8 @@ pub(super) async fn reconcile(
     let suspicion = Suspicion::find(store, restore, &pods, has_members);
     // A new operator process must not clear the condition.
     let degraded = find_condition(store.conditions(), ConditionType::Degraded);
-    let is_reported = degraded.is_some_and(|found| [INTERRUPTED, STUCK].contains(&found.reason.as_str()));
+    let is_reported = degraded
+        .is_some_and(|found| [reasons::RESTORE_INTERRUPTED, reasons::RESTORE_STUCK].contains(&found.reason.as_str()));
     let head_start = if is_reported { PROGRESS_DEADLINE } else { Duration::ZERO };
     let state = (json!(restore.plan).to_string(), suspicion.as_ref().map(|it| (it.reason, it.deadline)));
     let waited = observer.poller.restore_stopwatch().time_in(ObjectRef::from_obj(store), state, head_start);
@@ -113,17 +110,17 @@ struct Suspicion {
 impl Suspicion {
     fn find(store: &KvsStore, restore: &Restore, pods: &[Pod], has_members: bool) -> Option<Self> {
         if let Some(problem) = &restore.plan.problem {
-            return Some(Self { reason: STUCK, cause: problem.clone(), deadline: Duration::ZERO });
+            return Some(Self { reason: reasons::RESTORE_STUCK, cause: problem.clone(), deadline: Duration::ZERO });
         }
         if restore.state == State::AnnotationLost {
             let cause = format!("{}, so the members stay stopped", restore.summary());
-            return Some(Self { reason: "RestoreAnnotationLost", cause, deadline: Duration::ZERO });
+            return Some(Self { reason: reasons::RESTORE_ANNOTATION_LOST, cause, deadline: Duration::ZERO });
         }
         let is_current = |pod: &&Pod| pod.name_any().contains(&restore.plan.id) && !has_ended(pod);
         let mut active = pods.iter().filter(is_current).peekable();
         if active.peek().is_none() && !has_members {
             let cause = "the store is stopped for a restore in place, but no Job of that restore is running".to_owned();
-            return Some(Self { reason: INTERRUPTED, cause, deadline: CAUSE_DEADLINE });
+            return Some(Self { reason: reasons::RESTORE_INTERRUPTED, cause, deadline: CAUSE_DEADLINE });
         }
         active.filter_map(|pod| Self::of_pod(store, &restore.plan, pod)).min_by_key(|found| found.deadline)
     }
@@ -140,7 +137,7 @@ impl Suspicion {
         let way_out = plan.way_out(member, &store.namespace().unwrap_or_default(), store.spec.replicas > 1);
         let advice = if may_lack_node { way_out } else { format!("see kubectl describe pod {name}") };
         let cause = format!("the restore can't work on the volume of {member}: {cause}; {advice}");
-        Some(Self { reason: STUCK, cause, deadline })
+        Some(Self { reason: reasons::RESTORE_STUCK, cause, deadline })
     }
 }
 

@@ -29,7 +29,7 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
 use kvs_protocol::hand_over::Following;
 use kvs_protocol::shards::Status as ShardsReport;
-use kvs_protocol::status::Status;
+use kvs_protocol::status::{Replication, Status};
 use tokio::net::TcpStream;
 
 use super::group::{Group, View, is_replicated};
@@ -370,8 +370,17 @@ impl MemberPoller {
 
 /// Polls the init container of a standby; `None` if it does not respond.
 pub(super) async fn poll_standby(store: &KvsStore, pod: &Pod) -> Option<Following> {
+    poll_once(store, pod).await?.standby
+}
+
+/// Polls a member whose pod is being deleted; `None` if it does not respond.
+pub(super) async fn poll_stopping(store: &KvsStore, pod: &Pod) -> Option<Replication> {
+    poll_once(store, pod).await?.replication
+}
+
+async fn poll_once(store: &KvsStore, pod: &Pod) -> Option<Status> {
     let name = store.name_on_volumes();
-    tokio::time::timeout(RESPONSE_LIMIT, status(address(pod)?, &name, RESPONSE_LIMIT)).await.ok()?.ok()?.standby
+    tokio::time::timeout(RESPONSE_LIMIT, status(address(pod)?, &name, RESPONSE_LIMIT)).await.ok()?.ok()
 }
 
 /// Whether a pod is ready, or is a running member of a group.

@@ -20,6 +20,7 @@ use super::observe::Observed;
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
 use crate::crd::RolloutMode;
+use crate::diagnosis::is_ready;
 use crate::names;
 
 /// The server flag that lists the addresses of all members.
@@ -82,7 +83,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
             // Keep the member list of a hibernated store, because its members must start before they can change the
             // membership.
             let is_hibernated = live.replicas == Some(0);
-            let group = if is_held || is_hibernated { listed } else { store.members };
+            let is_kept = is_held || is_hibernated || depends_on_leaving_member(&store, observed);
+            let group = if is_kept { listed } else { store.members };
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
         }
@@ -95,6 +97,16 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED))
         || orphaned.is_some() && observed.claims.iter().any(|claim| claim.annotations().contains_key(names::FOUNDED));
     ValidStore { members, group, is_founded, ..store }
+}
+
+/// Whether a member that a scale-down would remove is ready, while one that would stay is not. That one may have lost its
+/// volume, and with the shorter list it could no longer get the data.
+fn depends_on_leaving_member(store: &ValidStore, observed: &Observed) -> bool {
+    let serves = |ordinal| {
+        let name = names::member(&store.name, ordinal);
+        observed.pods.iter().any(|pod| pod.name_any() == name && is_ready(pod))
+    };
+    !(0..store.members).all(serves) && (store.members..names::MOST_MEMBERS).any(serves)
 }
 
 fn is_restoring(observed: &Observed) -> bool {
@@ -114,7 +126,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::store::fixture::World;
+    use crate::store::fixture::{World, pod};
+
+    #[test]
+    fn a_scale_down_waits_until_the_remaining_member_has_its_data() {
+        let World { valid, mut observed, .. } = World::new(&["new"; 3], Some(1));
+        let template = json!({"spec": observed.pods[0].spec});
+        let spec = json!({"replicas": 3, "selector": {}, "template": template});
+        observed.stateful_set.as_mut().unwrap().spec = serde_json::from_value(spec).unwrap();
+        let valid = ValidStore { members: 1, ..valid };
+        assert_eq!(next_members(valid.clone(), &observed).group, Some(1));
+        observed.pods[0] = pod(0, "new", false);
+        assert_eq!(next_members(valid, &observed).group, Some(3));
+    }
 
     #[test]
     fn a_group_stays_founded_without_its_stateful_set_its_first_pvc_and_a_leader() {

@@ -6,6 +6,7 @@
 
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
 use super::generated_secret;
 use super::validate::ValidStore;
@@ -62,7 +63,7 @@ pub(super) fn missing(store: &ValidStore, name: &str) -> Problem {
          members at once, with a short outage: {}",
         restart_all(store)
     );
-    Problem::degrades("MembersSecretMissing", message)
+    Problem::degrades(reasons::MEMBERS_SECRET_MISSING, message)
 }
 
 /// The command after which all members have the same key.

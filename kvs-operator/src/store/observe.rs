@@ -16,7 +16,7 @@ use super::member_poller::{MemberPoller, Reports};
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
 use super::validate::ValidStore;
-use super::{members_secret, restore_mark};
+use super::{members_secret, restore_if_empty, restore_mark};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
@@ -106,7 +106,10 @@ impl Observer {
         let reports = self.poller.reports(store, &pods).await;
         let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
         let source = restore_mark::correct(source, store, stateful_set.as_ref(), &claims);
-        let source = source.check_secrets(&self.cluster, &namespace, stateful_set.as_ref(), &pods).await?;
-        Ok(Observed { stateful_set, pods, claims, reports, secrets, source, kinds })
+        let observed = Observed { stateful_set, pods, claims, reports, secrets, source: BootstrapSource::None, kinds };
+        let source = restore_if_empty::source(store, &observed).unwrap_or(source);
+        let set = observed.stateful_set.as_ref();
+        let source = source.check_secrets(&self.cluster, &namespace, set, &observed.pods).await?;
+        Ok(Observed { source, ..observed })
     }
 }

@@ -2,7 +2,8 @@
 //! restore is complete. This module reads the KvsBackup and the Secrets of a bucket, and writes nothing.
 //!
 //! Invariants:
-//! * If a store has `spec.bootstrap`, its server never starts before the backup is restored.
+//! * If a store has `spec.bootstrap`, its server never starts before the backup is restored. `restore_if_empty.rs`
+//!   finds the source of a store without that field.
 //! * The status records a completed restore, and `restore_mark.rs` records it on a PVC. After that, the store needs
 //!   neither the KvsBackup nor the backup's volume, bucket or Secrets.
 //! * The operator removes the init container with the next change of the pod template, or when no pod runs, so the
@@ -15,6 +16,8 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, EnvVar, Pod, PodSpe
 use kube::ResourceExt;
 use kvs_protocol::config::{ADMIN_PORT, AWAIT_MEMBERS_VARIABLE};
 use kvs_protocol::termination::TerminationMessage;
+use kvs_resources::pods::{Access, Inherited, bucket as bucket_access};
+use kvs_resources::reasons;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -27,8 +30,8 @@ use crate::crd::{
 use crate::diagnosis::last_exit;
 use crate::error::Error;
 use crate::pod_layout::{
-    BACKUP_MOUNT, BACKUP_VOLUME, DATA_DIRECTORY, DATA_MOUNT, DATA_VOLUME, RESTORE_CONTAINER, SERVER_BINARY,
-    SERVER_CONTAINER, TERMINATION_LOG, backup_volume, mount, mount_read_only,
+    BACKUP_MOUNT, BACKUP_VOLUME, DATA_DIRECTORY, DATA_MOUNT, DATA_VOLUME, RESTORE_CONTAINER, RESTORE_IF_EMPTY_FLAG,
+    SERVER_BINARY, SERVER_CONTAINER, TERMINATION_LOG, backup_volume, mount, mount_read_only,
 };
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
@@ -105,12 +108,12 @@ impl BootstrapSource {
             return Self::Unavailable(Problem::blocks("BackupMissing", message));
         };
         let status = backup.status.clone().unwrap_or_default();
-        if status.says("Failed") {
+        if status.says(reasons::FAILED) {
             let message =
                 format!("KvsBackup {name}, which spec.bootstrap names, failed; recreate the store with another backup");
             return Self::Unavailable(Problem::blocks("BackupFailed", message));
         }
-        match (status.says("Complete"), status) {
+        match (status.says(reasons::COMPLETE), status) {
             (true, KvsBackupStatus { path: Some(path), sha256: Some(sha256), .. }) => {
                 let claim_name = backup.spec.target.persistent_volume_claim.claim_name.clone();
                 let object_storage = backup.spec.target.object_storage.as_ref().map(without_path);
@@ -124,7 +127,7 @@ impl BootstrapSource {
                 })
             }
             (_, status) => {
-                let complete = status.conditions.iter().find(|condition| condition.type_ == "Complete");
+                let complete = status.conditions.iter().find(|condition| condition.type_ == reasons::COMPLETE);
                 let why = complete.map(|complete| format!(" ({}: {})", complete.reason, complete.message));
                 let why = why.unwrap_or_default();
                 let message =
@@ -233,7 +236,7 @@ impl BootstrapSource {
 }
 
 /// Removes the path, which `Restored` has in a field of its own.
-fn without_path(storage: &ObjectStorage) -> ObjectStorage {
+pub(super) fn without_path(storage: &ObjectStorage) -> ObjectStorage {
     ObjectStorage { path: None, ..storage.clone() }
 }
 
@@ -331,7 +334,7 @@ pub(super) fn has_restore_container(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(restore_container).is_some()
 }
 
-fn restore_container(pod: &PodSpec) -> Option<&Container> {
+pub(super) fn restore_container(pod: &PodSpec) -> Option<&Container> {
     pod.init_containers.as_ref()?.iter().find(|container| container.name == RESTORE_CONTAINER)
 }
 
@@ -349,11 +352,11 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
     let mut container =
         Container { volume_mounts: Some(mounts), ..store.base_container(RESTORE_CONTAINER, command(store, source)) };
     if let Some(storage) = &source.object_storage {
-        bucket::grant(storage, &mut container, template);
+        bucket_access::grant(storage, Access::WriteIfPossible, &mut container, template);
         if source.standby.is_some() {
             // A standby runs for longer than its keys last.
             let mut own = PodSpec { containers: vec![container], ..PodSpec::default() };
-            bucket::mount_keys(storage, &mut own);
+            bucket_access::mount_keys(storage, &mut own);
             template
                 .spec
                 .get_or_insert_default()
@@ -367,15 +370,19 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
     } else {
         template.spec.get_or_insert_default().volumes.get_or_insert_default().push(backup_volume(&source.claim_name));
     }
+    // The pod has the volumes of these settings already.
+    Inherited::of(&store.spec).add_to_container(&mut container);
     template.spec.get_or_insert_default().init_containers.get_or_insert_default().insert(0, container);
 }
 
 /// Keeps the first of several members from serving the restored data alone, if the operator will replace its pod. A
-/// standby always waits, because a server without a group forgets which timeline its data continues.
+/// standby and a store with `archive.restoreIfEmpty` always wait, because a server without a group forgets which
+/// timeline its data continues.
 fn hold_server(template: &mut PodTemplateSpec, store: &ValidStore, source: &Restored) {
     let update = store.spec.update;
     let is_replaced = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
-    if source.standby.is_none() && (store.spec.replicas == 1 || !is_replaced) {
+    let continues_archive = source.standby.is_some() || store.spec.restores_if_empty();
+    if !continues_archive && (store.spec.replicas == 1 || !is_replaced) {
         return;
     }
     let mut containers = template.spec.iter_mut().flat_map(|pod| &mut pod.containers);
@@ -401,6 +408,7 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
     command.extend(source.newest.map(|_| "--newest"));
     command.extend(source.until.iter().flat_map(|until| ["--until", until]));
+    command.extend(store.spec.restores_if_empty().then_some(RESTORE_IF_EMPTY_FLAG));
     let admin = format!("0.0.0.0:{ADMIN_PORT}");
     command.extend(source.standby.iter().flat_map(|name| ["--standby", name, "--admin-addr", &admin]));
     if let Some(other) = store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_deref()) {

@@ -45,12 +45,8 @@ pub(super) fn correct(
     let (name, is_pending) =
         (store.name_any(), matches!(source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_)));
     let Some(bootstrap) = store.spec.bootstrap.as_ref().filter(|_| is_pending) else { return source };
-    // The pods of a new StatefulSet would count the old members, or mount the old volumes.
-    let leaving = claims.iter().find(|claim| !stays(claim, store, set)).filter(|_| own(store, set).is_none());
-    if let (Some(claim), BootstrapSource::Backup(_)) = (leaving, &source) {
-        let message =
-            format!("PVC {} of a former store is being deleted; the restore begins when it is gone", claim.name_any());
-        return BootstrapSource::Unavailable(Problem::waits("WaitingForOldVolumes", message));
+    if let (Some(problem), BootstrapSource::Backup(_)) = (old_volume(store, set, claims), &source) {
+        return BootstrapSource::Unavailable(problem);
     }
     let first = claims.iter().find(|claim| claim.name_any() == names::claim(&name, 0) && stays(claim, store, set));
     let Some(first) = first else { return source };
@@ -73,8 +69,20 @@ pub(super) fn correct(
     BootstrapSource::Unavailable(Problem::blocks("VolumeNotEmpty", message))
 }
 
+/// Reports a PVC that a restore must wait for, because the pods of a new StatefulSet would count its member, or mount it.
+pub(super) fn old_volume(
+    store: &KvsStore,
+    set: Option<&StatefulSet>,
+    claims: &[PersistentVolumeClaim],
+) -> Option<Problem> {
+    let leaving = claims.iter().find(|claim| !stays(claim, store, set)).filter(|_| own(store, set).is_none())?;
+    let message =
+        format!("PVC {} of a former store is being deleted; the restore begins when it is gone", leaving.name_any());
+    Some(Problem::waits("WaitingForOldVolumes", message))
+}
+
 /// The StatefulSet, unless it belongs to a former store or is being deleted.
-fn own<'a>(store: &KvsStore, set: Option<&'a StatefulSet>) -> Option<&'a StatefulSet> {
+pub(super) fn own<'a>(store: &KvsStore, set: Option<&'a StatefulSet>) -> Option<&'a StatefulSet> {
     set.filter(|set| {
         set.metadata.deletion_timestamp.is_none()
             && set.owner_references().iter().all(|owner| Some(&owner.uid) == store.metadata.uid.as_ref())
@@ -82,7 +90,7 @@ fn own<'a>(store: &KvsStore, set: Option<&'a StatefulSet>) -> Option<&'a Statefu
 }
 
 /// Whether a PVC is not about to be deleted, by a user or with a former store.
-fn stays(claim: &PersistentVolumeClaim, store: &KvsStore, set: Option<&StatefulSet>) -> bool {
+pub(super) fn stays(claim: &PersistentVolumeClaim, store: &KvsStore, set: Option<&StatefulSet>) -> bool {
     let own_set = own(store, set).and_then(|set| set.metadata.uid.as_ref());
     let mut sets = claim.owner_references().iter().filter(|owner| owner.kind == "StatefulSet");
     claim.metadata.deletion_timestamp.is_none() && sets.all(|owner| Some(&owner.uid) == own_set)

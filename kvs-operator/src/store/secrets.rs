@@ -10,6 +10,7 @@
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::certificate::validity;
+use kvs_resources::reasons;
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::crypto::ring::default_provider;
@@ -147,7 +148,7 @@ pub fn check_token(store: &ValidStore, wanted: &SecretKeyRef, secret: Option<&Se
         return Ok(());
     }
     let message = format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
-    Err(Problem::blocks("TokenUnusable", message))
+    Err(Problem::blocks(reasons::TOKEN_UNUSABLE, message))
 }
 
 /// Checks the Secret that holds the TLS certificate and its private key.
@@ -183,7 +184,10 @@ pub fn check_certificate(
     };
     let part = |key: &str| value(secret, key).ok_or_else(|| no_key(name, key, "put it there as PEM"));
     let unusable = |key: &str, cause: &str| {
-        Problem::blocks("CertificateUnusable", format!("{key} of Secret {name} {cause}; put the right PEM there"))
+        Problem::blocks(
+            reasons::CERTIFICATE_UNUSABLE,
+            format!("{key} of Secret {name} {cause}; put the right PEM there"),
+        )
     };
     let no_certificate = |key: &str| unusable(key, "has no certificate");
     let chain = certificates(part(CERTIFICATE_KEY)?).ok_or_else(|| no_certificate(CERTIFICATE_KEY))?;
@@ -196,7 +200,7 @@ pub fn check_certificate(
     // kvs-server makes the same check when it starts.
     CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Problem::blocks(
-            "CertificateMismatch",
+            reasons::CERTIFICATE_MISMATCH,
             format!("tls.key of Secret {name} does not match its tls.crt; use the private key of this certificate"),
         ),
         other => unusable(CERTIFICATE_KEY, &format!("can't be served: {other}")),
@@ -216,11 +220,11 @@ pub fn check_certificate(
 
 fn missing(secret: &str, namespace: &str, content: &str) -> Problem {
     let message = format!("Secret {secret} does not exist; create it in namespace {namespace} with {content}");
-    Problem::blocks("SecretMissing", message)
+    Problem::blocks(reasons::SECRET_MISSING, message)
 }
 
 fn no_key(secret: &str, key: &str, advice: &str) -> Problem {
-    Problem::blocks("SecretKeyMissing", format!("Secret {secret} has no key {key}; {advice}"))
+    Problem::blocks(reasons::SECRET_KEY_MISSING, format!("Secret {secret} has no key {key}; {advice}"))
 }
 
 /// The value of the entry named `key` in `secret`.

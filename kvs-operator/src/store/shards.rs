@@ -21,6 +21,7 @@ use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::config::{MemberList, PEER_PORT};
 use kvs_protocol::kubernetes::in_place::Restore;
 use kvs_protocol::shards::{MAX_SHARDS, Status};
+use kvs_resources::reasons;
 
 pub(super) use claims::update_owners;
 pub(super) use member::{add_to_pod, config_files, config_path, pod_selector};
@@ -122,7 +123,7 @@ impl Shards {
              outage: kubectl kvs hibernate {} --namespace {namespace}, and then resume the store",
             valid.name
         );
-        Ok(Some(Problem::degrades("ShardsSecretMissing", message)))
+        Ok(Some(Problem::degrades(reasons::SHARDS_SECRET_MISSING, message)))
     }
 
     /// Creates and updates the KvsStores of the shards. `is_stable` says that shard 0 has completed its own rollout.
@@ -212,6 +213,9 @@ async fn missing_names(
     let fact = format!("the certificate in Secret {} lacks {}, so no shard is added", tls.secret, missing.join(", "));
     Ok((!missing.is_empty()).then(|| match tls.issuer {
         Some(_) => Problem::waits(secrets::CERTIFICATE_PENDING, format!("{fact} until cert-manager renews it")),
-        None => Problem::degrades("NameNotInCertificate", format!("{fact}; add these DNS names to the certificate")),
+        None => Problem::degrades(
+            reasons::NAME_NOT_IN_CERTIFICATE,
+            format!("{fact}; add these DNS names to the certificate"),
+        ),
     }))
 }

@@ -15,12 +15,14 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::config::CLIENT_PORT;
+use kvs_resources::reasons;
 
 pub use changes::change_events;
 
-use progress::{HIBERNATED, Progress, STANDBY, Stage, WAITING_FOR_DELETION};
+use progress::{Progress, STANDBY, Stage, WAITING_FOR_DELETION};
 use rollout::Rollout;
 use stall::Stall;
+use warning::Warnings;
 
 use super::apply::{NameConflict, Outcome, Owner};
 use super::build::server_image;
@@ -30,7 +32,7 @@ use super::part::Part;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
 use super::validate::{ValidStore, ValidationError, image_tag};
-use super::{hand_over, volumes};
+use super::{hand_over, restore_if_empty, volumes};
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
@@ -91,12 +93,14 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
     };
     let (Conditions { list: conditions, events, .. }, is_progressing) =
         conditions(input, own, evidence, shards, parts, rollout, &held);
+    let warnings = warnings(input, shards).and_then(|warnings| warnings.list());
     let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
     let live_image = own.stateful_set.as_ref().and_then(server_image);
     let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
     let status = KvsStoreStatus {
         observed_generation: store.metadata.generation,
         conditions,
+        warnings,
         replicas: Some(rollout.existing),
         ready_replicas: Some(rollout.ready),
         updated_replicas: Some(rollout.updated),
@@ -126,7 +130,7 @@ fn conditions<'a>(
     rollout: Rollout,
     held: &[String],
 ) -> (Conditions<'a>, bool) {
-    let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
+    let StatusInput { store, validation, observed, outcome, now, .. } = *input;
     let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
     // A store is hibernated only when all its shards have stopped.
     let rollout =
@@ -138,6 +142,7 @@ fn conditions<'a>(
         .filter_map(|pod| Some(volumes::with_advice(explain(pod, claim_of(pod, &own.claims))?, pod, own)));
     // Report a failing pod in preference to a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
+    let cause = cause.or_else(|| restore_if_empty::waiting(store, own));
     let accepted = accepted(validation, outcome);
     let (resized, is_expanding) = match valid {
         Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
@@ -167,7 +172,7 @@ fn conditions<'a>(
         }
         _ if !accepted.is_true() => ConditionValue::no(accepted.reason, accepted.message.clone()),
         Some(fault) => ConditionValue::because_of(fault),
-        None if [HIBERNATED, STANDBY].contains(&progress.reason) && store.is_ready_when_hibernated() => {
+        None if [reasons::HIBERNATED, STANDBY].contains(&progress.reason) && store.is_ready_when_hibernated() => {
             ConditionValue::yes(progress.reason, progress.message.clone()).inform(Trigger::Changed)
         }
         None if progress.has_event => {
@@ -182,7 +187,9 @@ fn conditions<'a>(
         None => ready_summary,
     };
     let available = match super::in_place::stop_message(store) {
-        Some(_) => ConditionValue::no("RestoringInPlace", "The members are stopped while the data is replaced"),
+        Some(_) => {
+            ConditionValue::no(reasons::RESTORING_IN_PLACE, "The members are stopped while the data is replaced")
+        }
         None => available(rollout, own.reports.is_serving, evidence, ready_summary),
     };
     let outage =
@@ -193,9 +200,10 @@ fn conditions<'a>(
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
     let resized = shards.not_resized.clone().filter(|_| resized.is_true()).unwrap_or(resized);
     conditions.set(ConditionType::StorageResized.as_str(), resized);
-    let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_crd_outdated));
-    let warning = warning.map(|own| shards.warning.clone().filter(|_| !own.is_true()).unwrap_or(own));
-    conditions.set(ConditionType::ConfigurationWarning.as_str(), warning.unwrap_or_else(needs_correction));
+    let warnings = warnings(input, shards);
+    let warning = warnings.as_ref().map_or_else(needs_correction, Warnings::condition);
+    conditions.set(ConditionType::ConfigurationWarning.as_str(), warning);
+    conditions.events.extend(warnings.iter().flat_map(|warnings| warnings.events(store)));
     conditions.set(ConditionType::Paused.as_str(), paused(valid, held));
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
@@ -212,6 +220,13 @@ fn conditions<'a>(
     // Move Ready to the front of the list.
     conditions.list.rotate_right(1);
     (conditions, progress.condition().is_true())
+}
+
+/// The warnings of the store and of its shards; `None` if the spec is invalid.
+fn warnings(input: &StatusInput<'_>, shards: &Summary) -> Option<Warnings> {
+    let StatusInput { validation, observed, outcome, is_crd_outdated, .. } = *input;
+    let own = Warnings::find(validation.ok()?, observed, &outcome.conflicts, is_crd_outdated);
+    Some(own.and(&shards.warnings))
 }
 
 /// Describes the work that must be done by a deadline; `None` if there is no such work. The store may wait without a
@@ -263,7 +278,7 @@ fn fault(
         Problem::blocks("NameTaken", message)
     });
     let failed = outcome.failure.as_ref().filter(|error| !error.is_invalid()).map(|error| {
-        Problem::blocks(if error.is_refusal() { "ApplyRefused" } else { "ApplyFailed" }, error.stable_message())
+        Problem::blocks(if error.is_refusal() { "ApplyRefused" } else { reasons::APPLY_FAILED }, error.stable_message())
     });
     // A hibernated store needs no Secret.
     let is_running = valid.is_some_and(ValidStore::is_running);
@@ -326,8 +341,9 @@ fn needs_correction() -> ConditionValue {
 fn paused(valid: Option<&ValidStore>, held: &[String]) -> ConditionValue {
     let Some(valid) = valid else { return needs_correction() };
     if !valid.is_paused() {
-        let event = Event::normal("Managed", "The operator manages the store again");
-        return ConditionValue::no("Managed", "The operator manages the store").with_event(Trigger::Flipped, event);
+        let event = Event::normal(reasons::MANAGED, "The operator manages the store again");
+        return ConditionValue::no(reasons::MANAGED, "The operator manages the store")
+            .with_event(Trigger::Flipped, event);
     }
     let message = match held {
         [] => "No pending changes".to_owned(),
@@ -339,7 +355,7 @@ fn paused(valid: Option<&ValidStore>, held: &[String]) -> ConditionValue {
 
 fn available(rollout: Rollout, is_serving: bool, evidence: &Evidence, ready_summary: String) -> ConditionValue {
     if rollout.is_hibernated() {
-        return ConditionValue::no("Hibernated", "No member runs, because spec.desiredState is Hibernated");
+        return ConditionValue::no(reasons::HIBERNATED, "No member runs, because spec.desiredState is Hibernated");
     }
     if !rollout.is_running {
         return ConditionValue::no("Hibernating", "The members are stopping, because spec.desiredState is Hibernated");

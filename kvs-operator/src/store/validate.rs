@@ -13,6 +13,7 @@ mod server_config;
 mod valid_store;
 
 use kvs_protocol::names::{EngineName, SyncMode};
+use kvs_resources::image::pull_policy;
 
 pub use checks::ValidationError;
 pub use image::image_tag;
@@ -56,7 +57,8 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     }
     checks.shards(store, &config);
     checks.limits(&config);
-    checks.resources(spec.resources.as_ref());
+    checks.resources("spec.resources", spec.resources.as_ref());
+    checks.resources("spec.jobResources", spec.job_resources.as_ref());
     let image = spec.image.clone().unwrap_or_else(|| settings.server_image.clone());
     if image.is_empty() || image.contains(char::is_whitespace) {
         checks.add("spec.image", "is not the name of an image");
@@ -74,7 +76,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         group: (members > 1 || spec.has_shards() || spec.archive.is_some()).then_some(members),
         is_founded: false,
         warnings: [server_config::durability_warning(&config), image::warning(&image)].into_iter().flatten().collect(),
-        image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),
+        image_pull_policy: pull_policy(&spec, &image),
         image,
         config,
         token_secret,

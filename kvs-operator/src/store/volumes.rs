@@ -12,6 +12,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{Resource, ResourceExt};
+use kvs_resources::reasons;
 use serde_json::{Value, json};
 
 use super::observe::Observed;
@@ -138,7 +139,7 @@ pub(super) fn replaceable(claim: &PersistentVolumeClaim, observed: &Observed) ->
 pub(super) fn with_advice(mut problem: Problem, pod: &Pod, observed: &Observed) -> Problem {
     let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
     let claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim_of_member(&name));
-    if problem.reason == "Unschedulable"
+    if problem.reason == reasons::UNSCHEDULABLE
         && observed.reports.group.is_some()
         && claim.and_then(capacity).is_some()
         && let Some((store, ordinal)) = name.rsplit_once('-')

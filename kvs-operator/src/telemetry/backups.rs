@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
 use crate::crd::{KvsBackup, KvsBackupSchedule};
 use crate::schedule_rules::cron::parse_schedule;
@@ -17,7 +18,7 @@ use crate::schedule_rules::former;
 #[must_use]
 pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
     let with = |condition| backups.iter().map(AsRef::as_ref).filter(|backup| backup.has(condition)).collect::<Vec<_>>();
-    let (complete, failed) = (with("Complete"), with("Failed"));
+    let (complete, failed) = (with(reasons::COMPLETE), with(reasons::FAILED));
     let newest = last_backups(backups);
     let superseded = failed.iter().filter(|old| newest.get(&store(old)).copied() > ended(old)).count();
     let former = former::count_of_former_stores(&complete);
@@ -33,7 +34,7 @@ pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
 /// The time when the newest complete backup of each store ended, by the store's namespace and name.
 pub(super) fn last_backups(backups: &[Arc<KvsBackup>]) -> HashMap<[String; 2], Timestamp> {
     let mut newest = HashMap::new();
-    for backup in backups.iter().filter(|backup| backup.has("Complete")) {
+    for backup in backups.iter().filter(|backup| backup.has(reasons::COMPLETE)) {
         let Some(time) = ended(backup) else { continue };
         let of_store = newest.entry(store(backup)).or_insert(time);
         *of_store = time.max(*of_store);

@@ -88,7 +88,10 @@ spec:
         name: kvs-backup
         resources:
           limits:
-            cpu: '1'
+            cpu: 500m
+          requests:
+            cpu: 10m
+            memory: 32Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

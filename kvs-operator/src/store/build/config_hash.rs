@@ -24,7 +24,7 @@ pub(super) fn of(config: &ServerConfig, live: Option<&StatefulSet>) -> String {
 }
 
 /// The 64-bit FNV-1a hash (Fowler, Noll and Vo) of `text`, as 16 hexadecimal digits.
-pub(super) fn of_text(text: &str) -> String {
+pub(in crate::store) fn of_text(text: &str) -> String {
     const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
     let hash = text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(PRIME));

@@ -1,8 +1,8 @@
 //! Chooses the defaults that differ between versions of the operator: the server image for stores that don't set
-//! `spec.image`, and the scheduling rules. The goal is that an upgrade of the operator restarts no pod.
+//! `spec.image`, and the [`Defaults`] of the pod template. The goal is that an upgrade of the operator restarts no pod.
 //!
 //! Invariants:
-//! * A store keeps its current image and scheduling rules until its pods restart for another reason. At that restart,
+//! * A store keeps its current image and defaults until its pods restart for another reason. At that restart,
 //!   the store gets the operator's defaults.
 //! * The operator detects such a restart by a change in the StatefulSet's annotation [`names::TEMPLATE_HASH`].
 //! * A StatefulSet created by operator version 0.1.0 lacks that annotation, and keeps its image at the first apply.
@@ -23,16 +23,32 @@ use crate::store::validate::ValidStore;
 /// The pod template annotation that holds the time of the last `kubectl rollout restart`.
 pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Builds the StatefulSet with the image and the scheduling rules of the existing pods. If another change restarts the
-/// pods anyway, uses `store.image` and the current rules instead.
+/// The parts of a pod template that depend on the version of the operator.
+#[derive(Clone, Copy)]
+pub(super) struct Defaults {
+    pub(super) placement: Placement,
+    /// Whether the init container of a restore gets the server's environment variables and security settings.
+    pub(super) restore_inherits: bool,
+}
+
+const CURRENT: Defaults = Defaults { placement: Placement::Current, restore_inherits: true };
+/// The defaults of all versions, oldest first.
+const VERSIONS: [Defaults; 3] = [
+    Defaults { placement: Placement::EvenSpread, restore_inherits: false },
+    Defaults { placement: Placement::Current, restore_inherits: false },
+    CURRENT,
+];
+
+/// Builds the StatefulSet with the image and the defaults of the existing pods. If another change restarts the pods
+/// anyway, uses `store.image` and the current defaults instead.
 pub(super) fn choose(
     store: &ValidStore,
     observed: &Observed,
-    build: impl Fn(&ValidStore, Placement) -> StatefulSet,
+    build: impl Fn(&ValidStore, Defaults) -> StatefulSet,
 ) -> StatefulSet {
     let live = observed.stateful_set.as_ref();
-    let build = |store: &ValidStore, placement| {
-        let mut set = build(store, placement);
+    let build = |store: &ValidStore, defaults| {
+        let mut set = build(store, defaults);
         let hash = template_hash(store, &set, live);
         set.metadata.annotations.get_or_insert_default().insert(names::TEMPLATE_HASH.to_owned(), hash);
         set
@@ -42,11 +58,11 @@ pub(super) fn choose(
     let has_pods = live.and_then(|live| live.spec.as_ref()).is_some_and(|spec| spec.replicas != Some(0));
     let running = image_to_keep(store, observed).map_or_else(|| store.clone(), |image| store.with_image(image));
     if live.is_none() {
-        return build(&running, Placement::Current);
+        return build(&running, CURRENT);
     }
-    let placements = [Placement::EvenSpread, Placement::Current].into_iter().filter(|_| has_pods);
-    let mut unchanged = placements.map(|placement| build(&running, placement));
-    unchanged.find(|set| applied.is_none() || hash(set) == applied).unwrap_or_else(|| build(store, Placement::Current))
+    let versions = VERSIONS.into_iter().filter(|_| has_pods);
+    let mut unchanged = versions.map(|defaults| build(&running, defaults));
+    unchanged.find(|set| applied.is_none() || hash(set) == applied).unwrap_or_else(|| build(store, CURRENT))
 }
 
 /// The server image in the pod template of a StatefulSet.

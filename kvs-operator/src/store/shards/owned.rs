@@ -8,6 +8,7 @@
 use std::cmp::{max_by_key, min_by_key};
 
 use kube::ResourceExt;
+use kvs_resources::reasons;
 use serde_json::{Map, Value, json};
 
 use super::plan::Plan;
@@ -205,7 +206,7 @@ pub(super) fn unknown_backup(source: &BootstrapSource) -> Option<Problem> {
     let BootstrapSource::Restored(restored) = source else { return None };
     let message = "it is unknown which backup was the newest when shard 0 was restored; delete the store and its PVCs, and \
                    create it again with the path of one backup in spec.bootstrap";
-    same_backup(restored).is_none().then(|| Problem::degrades("BackupAmbiguous", message))
+    same_backup(restored).is_none().then(|| Problem::degrades(reasons::BACKUP_AMBIGUOUS, message))
 }
 
 /// Names the directory of a restored backup; `None` if it is unknown which backup was the newest.

@@ -40,7 +40,9 @@ impl Plan {
         now: Timestamp,
     ) -> Self {
         let is_pending = matches!(source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_));
-        let is_restoring = is_pending || previous.restoring == Some(true) && !report.is_some_and(serves_all_slots);
+        // A store that has looked for data in its archive may have found none.
+        let was_restoring = previous.restoring == Some(true) && *source != BootstrapSource::None;
+        let is_restoring = is_pending || was_restoring && !report.is_some_and(serves_all_slots);
         // A restored shard 0 has no map until it has reached all shards of the backup.
         let parts = match source {
             BootstrapSource::Restored(restored) if is_restoring => restored.shards.unwrap_or(1),

@@ -6,6 +6,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use kvs_protocol::shards::{SLOTS, Status};
+use kvs_resources::reasons;
 
 use super::owned::Found;
 use super::plan::{Plan, serves_all_slots};
@@ -14,11 +15,6 @@ use crate::problem::{Effect, Problem};
 use crate::runtime::condition::ConditionValue;
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::validate::ValidStore;
-
-/// The condition reason for slots that no shard serves.
-const SLOTS_WITHOUT_OWNER: &str = "SlotsWithoutOwner";
-/// The condition reason for a change of the number of shards that makes no progress.
-const MOVE_STUCK: &str = "MoveStuck";
 
 /// What the shards add to the status of a store. The default describes a store without shards.
 #[derive(Debug, Clone, Default)]
@@ -36,8 +32,8 @@ pub(in crate::store) struct Summary {
     pub(in crate::store) has_pods: bool,
     /// The condition StorageResized of a shard whose volumes lack the requested size.
     pub(in crate::store) not_resized: Option<ConditionValue>,
-    /// The condition ConfigurationWarning of a shard whose members share a node or a zone.
-    pub(in crate::store) warning: Option<ConditionValue>,
+    /// The reasons and texts of the warnings that are about one shard, and not about the common spec.
+    pub(in crate::store) warnings: Vec<(&'static str, String)>,
 }
 
 /// What is known about the shards after the writes of a reconcile.
@@ -69,15 +65,13 @@ impl<'a> Facts<'a> {
         let outage = down.map(|shard| format!("shard {} does not serve its slots", shard.name));
         let fault = self.obstacle.filter(|obstacle| obstacle.effect != Effect::Waits).cloned();
         let fault = self.needed().find_map(degraded).or(fault);
-        let not_resized =
-            self.reported(ConditionType::StorageResized, &["GrowthRefused", "FileSystemResizePending", "Growing"]);
-        let warning = self.reported(
-            ConditionType::ConfigurationWarning,
-            &["VolumesDiffer", "MajorityOnOneNode", "MajorityInOneZone"],
+        let not_resized = self.reported(
+            ConditionType::StorageResized,
+            &[reasons::GROWTH_REFUSED, reasons::FILE_SYSTEM_RESIZE_PENDING, "Growing"],
         );
         Summary {
             not_resized: not_resized.map(|(reason, message)| ConditionValue::no(reason, message)),
-            warning: warning.map(|(reason, message)| ConditionValue::yes(reason, message)),
+            warnings: self.needed().flat_map(warnings).collect(),
             fault: fault.or_else(|| self.stuck().filter(|_| unchanged_for >= PROGRESS_DEADLINE)),
             outage: outage.or_else(|| self.without_owner()),
             waiting: waiting.or_else(|| self.without_map()),
@@ -189,16 +183,27 @@ impl<'a> Facts<'a> {
     fn stuck(self) -> Option<Problem> {
         self.needed().all(Found::is_ready).then_some(())?;
         let next = format!("see kubectl kvs doctor {} --namespace {}", self.valid.name, self.valid.namespace);
-        let of_move = || Some((MOVE_STUCK, self.moving().filter(|_| !self.cause().is_empty())?));
-        let (reason, text) = self.without_owner().map(|text| (SLOTS_WITHOUT_OWNER, text)).or_else(of_move)?;
+        let of_move = || Some((reasons::MOVE_STUCK, self.moving().filter(|_| !self.cause().is_empty())?));
+        let (reason, text) = self.without_owner().map(|text| (reasons::SLOTS_WITHOUT_OWNER, text)).or_else(of_move)?;
         Some(Problem::degrades(reason, format!("{text}; {next}")))
     }
+}
+
+fn warnings(shard: &Found) -> Vec<(&'static str, String)> {
+    let of_one_shard = [reasons::VOLUMES_DIFFER, reasons::MAJORITY_ON_ONE_NODE, reasons::MAJORITY_IN_ONE_ZONE];
+    let mut found = Vec::new();
+    for warning in shard.status().and_then(|status| status.warnings.as_ref()).into_iter().flatten() {
+        if let Some(reason) = of_one_shard.into_iter().find(|reason| *reason == warning.reason) {
+            found.push((reason, format!("shard {}: {}", shard.name, warning.message)));
+        }
+    }
+    found
 }
 
 fn degraded(shard: &Found) -> Option<Problem> {
     let found = find_condition(shard.store.as_ref()?.conditions(), ConditionType::Degraded)?;
     let message = format!("shard {} reports {}: {}", shard.name, found.reason, found.message);
-    (found.status == "True").then(|| Problem::degrades("ShardDegraded", message))
+    (found.status == "True").then(|| Problem::degrades(reasons::SHARD_DEGRADED, message))
 }
 
 fn not_ready(shard: &Found) -> Option<String> {
@@ -216,7 +221,7 @@ fn not_ready(shard: &Found) -> Option<String> {
 /// The deadline that the store's status already reports as missed, so that a new operator process continues from there.
 pub(super) fn time_already_reported(store: &KvsStore) -> Duration {
     match find_condition(store.conditions(), ConditionType::Degraded).map(|degraded| degraded.reason.as_str()) {
-        Some(SLOTS_WITHOUT_OWNER | MOVE_STUCK) => PROGRESS_DEADLINE,
+        Some(reasons::SLOTS_WITHOUT_OWNER | reasons::MOVE_STUCK) => PROGRESS_DEADLINE,
         _ => Duration::ZERO,
     }
 }

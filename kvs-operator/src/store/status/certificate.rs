@@ -4,6 +4,7 @@
 //! and each reconcile would write the status.
 
 use k8s_openapi::jiff::Timestamp;
+use kvs_resources::reasons;
 
 use crate::crd::TlsStatus;
 use crate::problem::{Effect, Problem};
@@ -23,7 +24,7 @@ pub(super) fn problem(store: &ValidStore, certificate: &Certificate, now: Timest
     };
     let (reason, what) = match certificate.validity(now) {
         Validity::Valid | Validity::EndsSoon => return None,
-        Validity::Expired => ("CertificateExpired", format!("expired at {}", certificate.not_after)),
+        Validity::Expired => (reasons::CERTIFICATE_EXPIRED, format!("expired at {}", certificate.not_after)),
         Validity::NotYetValid => ("CertificateNotYetValid", format!("is valid from {}", certificate.not_before)),
     };
     Some(Problem::degrades(reason, format!("the certificate in Secret {secret} {what}; {advice}")))

@@ -1,9 +1,10 @@
 //! Builds the condition Progressing, which describes what the operator or Kubernetes is doing. This module is pure.
 
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
 use super::rollout::Rollout;
-use crate::crd::{FOLLOWING, KvsStore, RolloutMode, UpdateStrategy};
+use crate::crd::{KvsStore, RolloutMode, UpdateStrategy};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
 use crate::names::REVISION;
 use crate::problem::{Effect, Problem};
@@ -17,9 +18,6 @@ use crate::store::shards::Summary;
 
 /// The condition reason while outdated pods wait for a user to delete them.
 pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
-
-/// The condition reason of a store whose members have stopped as its spec requires.
-pub(super) const HIBERNATED: &str = "Hibernated";
 
 /// The condition reason of a standby that keeps up.
 pub(super) const STANDBY: &str = "Standby";
@@ -65,7 +63,7 @@ impl Progress {
     /// The pod of a standby that keeps up stays in its init container, which is as the spec requires.
     pub(super) fn or_following(self, parts: &[Part]) -> Self {
         let mut conditions = parts.iter().filter_map(|part| part.condition.as_ref());
-        match conditions.find(|(name, value)| *name == FOLLOWING && value.is_true()) {
+        match conditions.find(|(name, value)| *name == reasons::FOLLOWING && value.is_true()) {
             Some((_, value)) if self.stage == Stage::Starting => {
                 Self::new(Stage::Idle, STANDBY, &value.message).with_event()
             }
@@ -76,7 +74,7 @@ impl Progress {
     /// If nothing else is in progress, reports the slots that move.
     pub(super) fn or_moving(self, shards: &Summary) -> Self {
         let moving = shards.moving.as_ref().filter(|_| self.stage == Stage::Stable);
-        moving.map_or(self, |progress| Self::new(Stage::Changing, "MovingSlots", progress))
+        moving.map_or(self, |progress| Self::new(Stage::Changing, reasons::MOVING_SLOTS, progress))
     }
 
     pub(super) fn condition(&self) -> ConditionValue {
@@ -146,11 +144,11 @@ pub(super) fn of_members(
         return Progress::new(Idle, "Paused", format!("Paused with pending changes: {}", held.join(", ")));
     }
     if let Some(message) = in_place::stop_message(store) {
-        return Progress::new(Idle, "RestoringInPlace", message).with_event();
+        return Progress::new(Idle, reasons::RESTORING_IN_PLACE, message).with_event();
     }
     if rollout.is_hibernated() {
         let message = "No member runs; the data is kept. Set desiredState: Running to resume";
-        return Progress::new(Idle, HIBERNATED, message).with_event();
+        return Progress::new(Idle, reasons::HIBERNATED, message).with_event();
     }
     if !rollout.is_running {
         return Progress::new(Changing, "Hibernating", "The members are stopping; their data is kept").with_event();

@@ -11,14 +11,13 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::status::{Cause, Unreachable};
+use kvs_resources::group::Views;
+use kvs_resources::reasons;
 
 use crate::diagnosis::{has_started, is_ready, release_advice};
 use crate::names;
 use crate::problem::Problem;
-use crate::store::evidence::{
-    CAUSE_DEADLINE, Evidence, MAJORITY_LOST, MEMBER_UNREACHABLE, NO_LEADER, POD_NOT_STOPPING, POD_REFUSED,
-    PROGRESS_DEADLINE, STALLED,
-};
+use crate::store::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE};
 use crate::store::group::pod_at;
 use crate::store::members_secret::restart_all;
 use crate::store::observe::Observed;
@@ -35,25 +34,19 @@ pub(super) struct Stall<'a> {
 impl Stall<'_> {
     /// Detects a group that can never elect a leader again, because too many of its voters have lost their data.
     pub(super) fn lost_majority(self) -> Option<Problem> {
-        let views = &self.evidence.views;
-        // A member with keys but without a group is about to found a new group, as after a recovery.
-        if !self.evidence.is_leaderless() || views.values().any(|view| !view.has_group() && view.has_keys) {
+        if !self.evidence.is_leaderless() {
             return None;
         }
-        let voting = views.iter().filter(|(_, view)| !view.is_learner());
-        let (survivor, view) = voting.max_by_key(|(_, view)| view.last_entry)?;
-        let voters: Vec<&str> = view.group.voters().collect();
-        let is_lost = |pod: &&str| views.get(*pod).is_some_and(|view| view.is_learner());
-        let lost: Vec<&str> = voters.iter().copied().filter(is_lost).collect();
-        (!lost.is_empty() && (voters.len() - lost.len()) * 2 <= voters.len()).then(|| {
-            let message = format!(
-                "{} lost their data, so the group can't elect a leader; {survivor} has the newest data that is left; if the old \
-                 volumes are lost permanently, start a new group from it: {}",
-                lost.join(", "),
-                self.plugin("recover")
-            );
-            Problem::degrades(MAJORITY_LOST, message)
-        })
+        let views = Views(&self.evidence.views);
+        let lost = views.lost_majority()?;
+        let (survivor, _) = views.newest()?;
+        let message = format!(
+            "{} lost their data, so the group can't elect a leader; {survivor} has the newest data that is left; if the old \
+             volumes are lost permanently, start a new group from it: {}",
+            lost.join(", "),
+            self.plugin("recover")
+        );
+        Some(Problem::degrades(reasons::MAJORITY_LOST, message))
     }
 
     /// Finds the problem of a store that has missed a deadline. `pending` describes the work that is not done yet, and
@@ -72,7 +65,7 @@ impl Stall<'_> {
         cause.or_else(|| {
             let pending = pending.filter(|_| waited >= PROGRESS_DEADLINE)?;
             let summary = format!("no progress for {} s: {pending}", PROGRESS_DEADLINE.as_secs());
-            Some(self.with_members(STALLED, summary, &format!("see {}", self.plugin("logs"))))
+            Some(self.with_members(reasons::STALLED, summary, &format!("see {}", self.plugin("logs"))))
         })
     }
 
@@ -80,7 +73,7 @@ impl Stall<'_> {
         let name = &self.store.name;
         let warning = self.evidence.warnings.get(name)?;
         let message = format!("Kubernetes can't create a pod: {warning}; see kubectl describe statefulset {name}");
-        Some(Problem::degrades(POD_REFUSED, message))
+        Some(Problem::degrades(reasons::POD_REFUSED, message))
     }
 
     fn not_starting(self, pod: &Pod) -> Option<Problem> {
@@ -89,7 +82,7 @@ impl Stall<'_> {
         let name = pod.name_any();
         let warning = self.evidence.warnings.get(&name)?;
         let message = format!("{name}: the node can't start the pod: {warning}; see kubectl describe pod {name}");
-        Some(Problem::degrades("ContainerNotStarted", message))
+        Some(Problem::degrades(reasons::CONTAINER_NOT_STARTED, message))
     }
 
     /// The problem that the members report. It is expected that they can't reach a server that is still starting, or
@@ -122,16 +115,18 @@ impl Stall<'_> {
                 ),
                 Cause::Refused | Cause::Other => ("members can't reach each other", logs),
             };
-            return Some(self.with_members(MEMBER_UNREACHABLE, summary.to_owned(), &advice));
+            return Some(self.with_members(reasons::MEMBER_UNREACHABLE, summary.to_owned(), &advice));
         }
         if evidence.is_leaderless() {
-            return Some(self.with_members(NO_LEADER, "the group has no leader".to_owned(), &logs));
+            return Some(self.with_members(reasons::NO_LEADER, "the group has no leader".to_owned(), &logs));
         }
         // Older servers don't report which members they can't reach.
         let leader = observed.reports.group.as_ref()?;
         let mut voters = leader.voters().filter_map(|pod| evidence.views.get(pod));
         let is_cut_off = voters.any(|view| view.has_group() && !view.has_leader());
-        is_cut_off.then(|| self.with_members(MEMBER_UNREACHABLE, "the leader can't reach a member".to_owned(), &logs))
+        is_cut_off.then(|| {
+            self.with_members(reasons::MEMBER_UNREACHABLE, "the leader can't reach a member".to_owned(), &logs)
+        })
     }
 
     /// A problem whose message has the summary, the state of each member that is not well, and the advice.
@@ -191,5 +186,5 @@ fn not_stopping(pod: &Pod, now: Timestamp) -> Option<Problem> {
             format!("{name}: finalizers keep the pod: {}; see kubectl describe pod {name}", finalizers.join(", "))
         }
     };
-    Some(Problem::degrades(POD_NOT_STOPPING, message))
+    Some(Problem::degrades(reasons::POD_NOT_STOPPING, message))
 }

@@ -3,6 +3,7 @@
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
 use crate::error::Error;
 use crate::quantity::{Amount, capacity};
@@ -19,7 +20,10 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     if let Some(error) = failure {
         let advice = "check that the storage class has allowVolumeExpansion: true";
         return match error.is_refusal() {
-            true => (ConditionValue::no("GrowthRefused", format!("{error}; {advice}, or {TAKE_BACK}")).warn(), false),
+            true => (
+                ConditionValue::no(reasons::GROWTH_REFUSED, format!("{error}; {advice}, or {TAKE_BACK}")).warn(),
+                false,
+            ),
             false => (ConditionValue::no("Growing", error.to_string()), true),
         };
     }
@@ -32,7 +36,7 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     if let Some((claim, error)) = too_small.find_map(|claim| Some((claim, resize_error(claim)?))) {
         let message =
             format!("PVC {} can't grow to {size}: {error}; remove the cause, or {TAKE_BACK}", claim.name_any());
-        return (ConditionValue::no("GrowthRefused", message).warn(), false);
+        return (ConditionValue::no(reasons::GROWTH_REFUSED, message).warn(), false);
     }
     for claim in claims {
         let name = claim.name_any();
@@ -45,7 +49,7 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
             let value = match waits_for_node(claim) {
                 Some(cause) => {
                     let message = format!("{message}: {cause}; if this takes long, delete the pod");
-                    ConditionValue::no("FileSystemResizePending", message)
+                    ConditionValue::no(reasons::FILE_SYSTEM_RESIZE_PENDING, message)
                 }
                 None => ConditionValue::no("Growing", message),
             };
@@ -76,7 +80,7 @@ pub(super) fn advice_when_full(store: Option<&ValidStore>, pod: &Pod, claim: Opt
 /// nodes expand the file system only when the pod starts.
 fn waits_for_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let conditions = claim.status.as_ref()?.conditions.as_ref()?;
-    let pending = conditions.iter().find(|condition| condition.type_ == "FileSystemResizePending")?;
+    let pending = conditions.iter().find(|condition| condition.type_ == reasons::FILE_SYSTEM_RESIZE_PENDING)?;
     (pending.status == "True").then_some(pending.message.as_deref().unwrap_or("waiting for the pod to restart"))
 }
 

@@ -1,60 +1,93 @@
-//! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
-//! module is pure.
+//! Finds the settings that are valid but possibly unintended, for `status.warnings` and the condition
+//! ConfigurationWarning. This module is pure.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
+use kvs_resources::reasons;
 
-use crate::crd::{PodMonitorMode, ServiceType, Spread};
+use crate::crd::{ConditionType, KvsStore, PodMonitorMode, ServiceType, Spread, Warning, find_condition};
 use crate::names;
 use crate::runtime::condition::ConditionValue;
+use crate::runtime::reporter::Event;
 use crate::store::apply::NameConflict;
 use crate::store::growth::is_too_large;
 use crate::store::hand_over::standby_name;
 use crate::store::observe::Observed;
+use crate::store::restore::BootstrapSource;
 use crate::store::validate::ValidStore;
 
-/// Combines all warnings into one condition. The condition takes its reason from the first warning.
-pub(super) fn find(
-    store: &ValidStore,
-    observed: &Observed,
-    conflicts: &[NameConflict],
-    is_crd_outdated: bool,
-) -> ConditionValue {
-    let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
-    warnings.extend(other_volumes(store, &observed.claims));
-    warnings.extend(shared_majority(store, &observed.pods));
-    warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));
-    warnings.extend(of_secrets(store, observed));
-    if store.spec.monitoring.pod_monitor == PodMonitorMode::Enabled && !observed.kinds.pod_monitors {
-        let text = "spec.monitoring.podMonitor is Enabled, but this cluster has no kind PodMonitor; install the CRDs of the \
+/// The reason and the text of each warning.
+pub(super) struct Warnings(Vec<(&'static str, String)>);
+
+impl Warnings {
+    pub(super) fn find(
+        store: &ValidStore,
+        observed: &Observed,
+        conflicts: &[NameConflict],
+        is_crd_outdated: bool,
+    ) -> Self {
+        let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
+        warnings.extend(other_volumes(store, &observed.claims));
+        warnings.extend(shared_majority(store, &observed.pods));
+        warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));
+        warnings.extend(of_secrets(store, observed));
+        warnings.extend(outdated_bootstrap(store, observed));
+        if store.spec.monitoring.pod_monitor == PodMonitorMode::Enabled && !observed.kinds.pod_monitors {
+            let text = "spec.monitoring.podMonitor is Enabled, but this cluster has no kind PodMonitor; install the CRDs of the \
                     Prometheus operator, or set it to Auto";
-        warnings.push(("NoPodMonitors", text.to_owned()));
-    }
-    for NameConflict { kind, name, .. } in conflicts.iter().filter(|conflict| !conflict.blocks()) {
-        let text = format!(
-            "{kind} {name} already exists and is not managed by this store; delete or rename it, or disable the field that \
+            warnings.push(("NoPodMonitors", text.to_owned()));
+        }
+        for NameConflict { kind, name, .. } in conflicts.iter().filter(|conflict| !conflict.blocks()) {
+            let text = format!(
+                "{kind} {name} already exists and is not managed by this store; delete or rename it, or disable the field that \
              needs it"
-        );
-        warnings.push(("NameTaken", text));
-    }
-    if is_crd_outdated {
-        let text = "the cluster's CRD of KvsStore is older than the operator, so a part of the status is lost; install the \
+            );
+            warnings.push(("NameTaken", text));
+        }
+        if is_crd_outdated {
+            let text = "the cluster's CRD of KvsStore is older than the operator, so a part of the status is lost; install the \
                     operator's own: kubectl apply --server-side -f deploy/crds.yaml";
-        warnings.push(("DefinitionOld", text.to_owned()));
-    }
-    if observed
-        .pods
-        .iter()
-        .any(|pod| pod.status.as_ref().and_then(|status| status.qos_class.as_deref()) == Some("BestEffort"))
-    {
-        let text = "the pods request neither memory nor CPU, so a node that is short of memory evicts them first; set \
+            warnings.push((reasons::DEFINITION_OLD, text.to_owned()));
+        }
+        if observed
+            .pods
+            .iter()
+            .any(|pod| pod.status.as_ref().and_then(|status| status.qos_class.as_deref()) == Some("BestEffort"))
+        {
+            let text = "the pods request neither memory nor CPU, so a node that is short of memory evicts them first; set \
                     spec.resources.requests";
-        warnings.push(("NoResources", text.to_owned()));
+            warnings.push(("NoResources", text.to_owned()));
+        }
+        Self(warnings)
     }
-    let texts: Vec<&str> = warnings.iter().map(|(_, text)| text.as_str()).collect();
-    match warnings.first() {
-        None => ConditionValue::no("NoWarning", "No warnings"),
-        Some((reason, _)) => ConditionValue::yes(reason, texts.join("; ")).warn(),
+
+    pub(super) fn and(mut self, more: &[(&'static str, String)]) -> Self {
+        self.0.extend_from_slice(more);
+        self
+    }
+
+    /// The value of `status.warnings`.
+    pub(super) fn list(self) -> Option<Vec<Warning>> {
+        let list =
+            Vec::from_iter(self.0.into_iter().map(|(reason, message)| Warning { reason: reason.into(), message }));
+        (!list.is_empty()).then_some(list)
+    }
+
+    /// Combines all warnings into one condition, which has the reason of the first one.
+    pub(super) fn condition(&self) -> ConditionValue {
+        let texts: Vec<&str> = self.0.iter().map(|(_, text)| text.as_str()).collect();
+        match self.0.first() {
+            None => ConditionValue::no("NoWarning", "No warnings"),
+            Some((reason, _)) => ConditionValue::yes(reason, texts.join("; ")),
+        }
+    }
+
+    /// One event for each warning that the store's condition lacks. An older CRD drops `status.warnings`.
+    pub(super) fn events(&self, store: &KvsStore) -> Vec<Event> {
+        let previous = find_condition(store.conditions(), ConditionType::ConfigurationWarning);
+        let is_known = |text: &str| previous.is_some_and(|previous| previous.message.contains(text));
+        let new = self.0.iter().filter(|(_, text)| !is_known(text));
+        new.map(|(reason, text)| Event::warning(*reason, text)).collect()
     }
 }
 
@@ -69,7 +102,7 @@ fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
              read and write all keys; set spec.auth, or spec.tls.mode: Mutual",
             service_type.as_str()
         );
-        ("OpenToNetwork", text)
+        (reasons::OPEN_TO_NETWORK, text)
     })
 }
 
@@ -88,7 +121,7 @@ fn other_volumes(store: &ValidStore, claims: &[PersistentVolumeClaim]) -> Option
          kvs replace-volumes {name} --namespace {namespace}",
         claims.join(", ")
     );
-    (!claims.is_empty() && store.is_running()).then_some(("VolumesDiffer", text))
+    (!claims.is_empty() && store.is_running()).then_some((reasons::VOLUMES_DIFFER, text))
 }
 
 /// Warns if the loss of one node or one zone would stop a store with several members.
@@ -107,14 +140,26 @@ fn shared_majority(store: &ValidStore, pods: &[Pod]) -> Option<(&'static str, St
             (there.len() * 2 > usize::from(store.members)).then_some((reason, text))
         })
     };
-    find("MajorityOnOneNode", "node", |pod| pod.spec.as_ref()?.node_name.as_ref())
-        .or_else(|| find("MajorityInOneZone", "zone", |pod| pod.labels().get(names::ZONE)))
+    find(reasons::MAJORITY_ON_ONE_NODE, "node", |pod| pod.spec.as_ref()?.node_name.as_ref())
+        .or_else(|| find(reasons::MAJORITY_IN_ONE_ZONE, "zone", |pod| pod.labels().get(names::ZONE)))
+}
+
+/// Warns if the manifest would bring a lost store back with its first data, although it asks for the latest.
+fn outdated_bootstrap(store: &ValidStore, observed: &Observed) -> Option<(&'static str, String)> {
+    let has_both = store.spec.bootstrap.is_some() && store.spec.archive.as_ref()?.restore_if_empty == Some(true);
+    let is_restored = matches!(observed.source, BootstrapSource::Restored(_)) && store.spec.shard_of.is_none();
+    let text = "spec.bootstrap takes precedence over archive.restoreIfEmpty, so a lost store would not return with its \
+                latest data; the restore is complete, so remove spec.bootstrap";
+    (has_both && is_restored).then(|| ("SpecMaySurprise", text.to_owned()))
 }
 
 fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, String)> {
     let mut warnings = Vec::new();
-    if store.token_secret.is_some() && store.tls.is_none() {
-        let text = "clients send the token of spec.auth unencrypted; set spec.tls";
+    // A spec that disables TLS by name has accepted the risk inside the cluster.
+    let is_accepted = store.spec.tls.is_some() && store.spec.service.service_type == ServiceType::ClusterIp;
+    if store.token_secret.is_some() && store.tls.is_none() && !is_accepted {
+        let text = "clients send the token of spec.auth unencrypted; set spec.tls, or inside the cluster accept that with \
+                    spec.tls.mode: Disabled";
         warnings.push(("TokenInTheClear", text.to_owned()));
     }
     let generates_token = store.spec.auth.as_ref().is_some_and(|auth| auth.generate_token == Some(true));
@@ -131,7 +176,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
                 tls.secret,
                 store.host()
             );
-            warnings.push(("NameNotInCertificate", text));
+            warnings.push((reasons::NAME_NOT_IN_CERTIFICATE, text));
         }
         if !certificate.has_authorities {
             let text = format!(

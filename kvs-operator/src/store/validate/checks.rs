@@ -40,11 +40,11 @@ impl Checks {
         self.0.push(ValidationError { field: field.to_owned(), problem: problem.into() });
     }
 
-    pub(super) fn resources(&mut self, resources: Option<&Resources>) {
+    pub(super) fn resources(&mut self, path: &str, resources: Option<&Resources>) {
         let Some(Resources { requests, limits }) = resources else { return };
         let mut amounts = |kind: &str, quantities: Option<&BTreeMap<String, Quantity>>| -> BTreeMap<String, Amount> {
             let amount = |(name, quantity): (&String, &Quantity)| {
-                let field = format!("spec.resources.{kind}.{name}");
+                let field = format!("{path}.{kind}.{name}");
                 let amount = Amount::parse(&quantity.0).map_err(|error| self.add(&field, error.to_string())).ok()?;
                 Some((name.clone(), amount))
             };
@@ -53,7 +53,7 @@ impl Checks {
         let (requested, limited) = (amounts("requests", requests.as_ref()), amounts("limits", limits.as_ref()));
         for (name, request) in &requested {
             if limited.get(name).is_some_and(|limit| limit < request) {
-                self.add(&format!("spec.resources.requests.{name}"), "is above the limit of the same name; lower it");
+                self.add(&format!("{path}.requests.{name}"), "is above the limit of the same name; lower it");
             }
         }
     }
@@ -92,7 +92,7 @@ impl Checks {
     }
 
     pub(super) fn common_metadata(&mut self, common: Option<&CommonMetadata>) {
-        let CommonMetadata { labels, annotations } = common.cloned().unwrap_or_default();
+        let CommonMetadata { labels, annotations, .. } = common.cloned().unwrap_or_default();
         let metadata = ObjectMeta { labels, annotations, ..ObjectMeta::default() };
         check_metadata("spec.commonMetadata", &metadata, &mut |field, problem| self.add(&field, problem));
     }

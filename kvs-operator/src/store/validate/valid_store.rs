@@ -3,28 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{
-    Affinity, Container, PodSecurityContext, PodSpec, ResourceRequirements, Volume, VolumeMount,
-};
+use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, Volume, VolumeMount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
+use kvs_resources::image::pull_policy;
+use kvs_resources::pods::base;
 
-use super::image::default_pull_policy;
 use crate::crd::{
-    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef,
-    UserIds,
+    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, SecretKeyRef,
 };
 use crate::names;
-use crate::pod_layout::{
-    AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, container_security, mount_read_only,
-    pod_security, secret_volume,
-};
+use crate::pod_layout::{AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TLS_MOUNT, TLS_VOLUME, mount_read_only};
 use crate::store::pod_overrides::PodOverrides;
-
-/// The permissions of files from a Secret if the platform chooses the ids. Not every platform gives the pod an
-/// `fsGroup`, and without one the files belong to root. Only the containers that mount a file can see it.
-const PLATFORM_SECRET_FILE_MODE: i32 = 0o444;
 
 /// A store with a valid spec, and the values derived from it.
 #[derive(Debug, Clone)]
@@ -76,8 +67,19 @@ impl ValidStore {
     /// Returns a copy of the store that uses `image` as its server image.
     #[must_use]
     pub fn with_image(&self, image: &str) -> Self {
-        let image_pull_policy = self.spec.image_pull_policy.unwrap_or_else(|| default_pull_policy(image));
+        let image_pull_policy = pull_policy(&self.spec, image);
         Self { image: image.to_owned(), image_pull_policy, ..self.clone() }
+    }
+
+    /// Returns a copy for the pod templates of operators up to 0.6.0, which gave these settings only to the servers.
+    pub(crate) fn without_inherited_settings(&self) -> Self {
+        let mut store = self.clone();
+        store.spec.scheduling.affinity = None;
+        store.spec.scheduling.priority_class_name = None;
+        if let Some(template) = &mut store.spec.pod_template {
+            template.spec = None;
+        }
+        store
     }
 
     /// The metadata for an object of the store.
@@ -116,57 +118,22 @@ impl ValidStore {
         (!annotations.is_empty()).then_some(annotations)
     }
 
-    fn has_platform_ids(&self) -> bool {
-        self.spec.user_ids == Some(UserIds::Platform)
-    }
-
-    fn pod_security(&self) -> PodSecurityContext {
-        match self.has_platform_ids() {
-            true => PodSecurityContext { run_as_user: None, run_as_group: None, fs_group: None, ..pod_security() },
-            false => pod_security(),
-        }
-    }
-
     /// A volume with keys of a Secret, which the user of the store's pods can read.
     pub(crate) fn secret_volume(&self, name: &str, secret: &str, items: &[(&str, &str)]) -> Volume {
-        let mut volume = secret_volume(name, secret, items);
-        if let Some(source) = volume.secret.as_mut().filter(|_| self.has_platform_ids()) {
-            source.default_mode = Some(PLATFORM_SECRET_FILE_MODE);
-        }
-        volume
+        base::secret_volume(&self.spec, name, secret, items)
     }
 
     /// The pod spec fields that member pods and backup pods have in common.
     #[must_use]
     pub fn base_pod(&self) -> PodSpec {
-        PodSpec {
-            automount_service_account_token: Some(false),
-            // With service links, a Service called `kvs` would set environment variables such as `KVS_PORT`. The server
-            // and the client would read those variables as settings.
-            enable_service_links: Some(false),
-            security_context: Some(self.pod_security()),
-            image_pull_secrets: self.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
-            node_selector: self.spec.scheduling.node_selector.clone(),
-            tolerations: self.spec.scheduling.tolerations.clone(),
-            ..PodSpec::default()
-        }
+        base::pod(&self.spec)
     }
 
     /// A container that runs `command` in the server's image, with the resources of the spec.
     #[must_use]
     pub fn base_container(&self, name: &str, command: Vec<String>) -> Container {
-        let Resources { requests, limits } = self.spec.resources.clone().unwrap_or_default();
-        Container {
-            name: name.to_owned(),
-            image: Some(self.image.clone()),
-            image_pull_policy: Some(self.image_pull_policy.as_str().to_owned()),
-            command: Some(command),
-            resources: Some(ResourceRequirements { requests, limits, claims: None }),
-            security_context: Some(container_security()),
-            termination_message_path: Some(TERMINATION_LOG.to_owned()),
-            termination_message_policy: Some("File".to_owned()),
-            ..Container::default()
-        }
+        let image_pull_policy = Some(self.image_pull_policy.as_str().to_owned());
+        Container { image_pull_policy, ..base::container(&self.spec, name, &self.image, command) }
     }
 
     /// The volumes for the store's token Secret and TLS Secret. The entries `tls_keys` of the TLS Secret are always

@@ -30,7 +30,7 @@ fn assert_degraded(world: &World, reason: &str, parts: &[&str]) {
     let degraded = condition(world, "Degraded");
     assert!(degraded.starts_with(&format!("True {reason}: ")), "{degraded}");
     assert!(parts.iter().all(|part| degraded.contains(part)), "{degraded}");
-    assert_eq!(degraded.contains("kvs recover"), reason == MAJORITY_LOST, "{degraded}");
+    assert_eq!(degraded.contains("kvs recover"), reason == reasons::MAJORITY_LOST, "{degraded}");
 }
 
 #[track_caller]
@@ -45,14 +45,18 @@ fn recovery_is_advised_only_when_the_data_of_a_majority_is_gone() {
     world.loses_disk(0);
     world.loses_disk(1);
     world.evidence.views.remove("orders-2");
-    assert_degraded(&world, NO_LEADER, &["orders-0: not in a group", "orders-2: no response"]);
+    assert_degraded(&world, reasons::NO_LEADER, &["orders-0: not in a group", "orders-2: no response"]);
     world.loses_disk(2);
     let advice = "kubectl kvs recover orders --namespace shop";
-    assert_degraded(&world, MAJORITY_LOST, &["orders-0, orders-1, orders-2 lost", "orders-4 has the newest", advice]);
+    assert_degraded(
+        &world,
+        reasons::MAJORITY_LOST,
+        &["orders-0, orders-1, orders-2 lost", "orders-4 has the newest", advice],
+    );
 
     world.reports(4, json!({"role": "learner", "lastEntry": null, "members": [], "problem": "empty orders-3"}));
     world.view(4).has_keys = true;
-    assert_degraded(&world, NO_LEADER, &["orders-4: not in a group, empty orders-3"]);
+    assert_degraded(&world, reasons::NO_LEADER, &["orders-4: not in a group, empty orders-3"]);
 }
 
 #[test]
@@ -68,7 +72,7 @@ fn members_that_cannot_reach_each_other_have_the_cause_and_a_command() {
         world.cannot_reach(1, 2, cause);
         assert_degraded(
             &world,
-            MEMBER_UNREACHABLE,
+            reasons::MEMBER_UNREACHABLE,
             &[summary, advice, &format!("orders-1: can't reach orders-2 ({cause}")],
         );
         world.evidence.unchanged_for = Duration::from_secs(5);
@@ -84,7 +88,7 @@ fn a_member_that_is_starting_has_until_the_last_deadline() {
     world.evidence.opening.push("orders-1".into());
     assert_not_degraded(&world);
     world.evidence.unchanged_for = PROGRESS_DEADLINE;
-    assert_degraded(&world, STALLED, &["0/3", "orders-1: opening its data", "kubectl kvs logs orders"]);
+    assert_degraded(&world, reasons::STALLED, &["0/3", "orders-1: opening its data", "kubectl kvs logs orders"]);
 }
 
 #[test]
@@ -92,7 +96,7 @@ fn a_rollout_is_stalled_only_if_it_does_not_wait_for_a_user() {
     let mut world = World::new(&["old"; 3], Some(0));
     world.evidence.views.clear();
     world.evidence.unchanged_for = PROGRESS_DEADLINE;
-    assert_degraded(&world, STALLED, &["0/3 members run the new pod template", "port 9090"]);
+    assert_degraded(&world, reasons::STALLED, &["0/3 members run the new pod template", "port 9090"]);
     world.store.spec.update.strategy = crate::crd::UpdateStrategy::OnDelete;
     assert_not_degraded(&world);
 }
@@ -101,12 +105,12 @@ fn a_rollout_is_stalled_only_if_it_does_not_wait_for_a_user() {
 fn older_servers_are_diagnosed_without_their_new_fields() {
     let mut world = World::new(&["new"; 3], Some(0));
     world.reports(1, json!({"lastEntry": null}));
-    assert_degraded(&world, MEMBER_UNREACHABLE, &["orders-1: no leader"]);
+    assert_degraded(&world, reasons::MEMBER_UNREACHABLE, &["orders-1: no leader"]);
     // These servers stay ready without a leader.
     world.reports(0, json!({}));
     world.reports(2, json!({}));
     world.observed.reports = Default::default();
-    assert_degraded(&world, NO_LEADER, &[]);
+    assert_degraded(&world, reasons::NO_LEADER, &[]);
     assert!(condition(&world, "Available").starts_with("False NotServing"));
 }
 
@@ -118,7 +122,7 @@ fn the_warning_of_a_pod_or_of_the_stateful_set_is_quoted() {
     assert_degraded(&world, "ContainerNotStarted", &["secret nope not found", "kubectl describe pod orders-2"]);
     world.observed.pods.pop();
     world.evidence.warnings.insert("orders".into(), "FailedCreate: no PriorityClass nope".into());
-    assert_degraded(&world, POD_REFUSED, &["no PriorityClass nope"]);
+    assert_degraded(&world, reasons::POD_REFUSED, &["no PriorityClass nope"]);
 }
 
 #[test]
@@ -135,7 +139,7 @@ fn a_deleted_pod_on_a_dead_node_stays_diagnosed() {
     world.deletes(1, 59);
     assert_not_degraded(&world);
     world.deletes(1, 29);
-    assert_degraded(&world, POD_NOT_STOPPING, &[taint]);
+    assert_degraded(&world, reasons::POD_NOT_STOPPING, &[taint]);
 }
 
 #[test]
@@ -146,7 +150,7 @@ fn an_old_exit_is_not_blamed_for_a_lost_leader() {
     status["containerStatuses"][0]["state"]["running"]["startedAt"] = "2026-03-01T00:00:00Z".into();
     status["containerStatuses"][0]["lastState"] = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
     world.observed.pods[0].status = serde_json::from_value(status).unwrap();
-    assert_degraded(&world, NO_LEADER, &[]);
+    assert_degraded(&world, reasons::NO_LEADER, &[]);
 }
 
 #[test]

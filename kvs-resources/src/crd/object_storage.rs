@@ -92,7 +92,8 @@ pub struct SecretRef {
 
 impl ObjectStorage {
     /// The URL of the bucket.
-    pub(crate) fn url(&self) -> String {
+    #[doc(hidden)]
+    pub fn url(&self) -> String {
         let scheme = match self.provider.unwrap_or_default() {
             StorageProvider::S3 => "s3",
             StorageProvider::Azure => "az",
@@ -102,7 +103,8 @@ impl ObjectStorage {
     }
 
     /// Identifies the bucket. Two services can have buckets of the same name.
-    pub(crate) fn identity(&self) -> (String, Option<&str>, Option<&str>) {
+    #[doc(hidden)]
+    pub fn identity(&self) -> (String, Option<&str>, Option<&str>) {
         (self.url(), self.storage_account.as_deref(), self.endpoint.as_deref())
     }
 }

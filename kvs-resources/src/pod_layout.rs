@@ -34,13 +34,17 @@ pub const PEERS_VOLUME: &str = layout::PEERS_VOLUME;
 /// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
 /// The configuration's file name for the members of a shard.
-pub(crate) const SHARDS_CONFIG_FILE: &str = "shard.yaml";
+#[doc(hidden)]
+pub const SHARDS_CONFIG_FILE: &str = "shard.yaml";
 /// The mount path of the Secret with which the shards authenticate each other. Its entry is `PEERS_KEY`.
-pub(crate) const SHARDS_MOUNT: &str = "/etc/kvs-shards";
+#[doc(hidden)]
+pub const SHARDS_MOUNT: &str = "/etc/kvs-shards";
 /// The name of the volume that is mounted at `SHARDS_MOUNT`.
-pub(crate) const SHARDS_VOLUME: &str = "kvs-shards";
+#[doc(hidden)]
+pub const SHARDS_VOLUME: &str = "kvs-shards";
 /// The key of the token in a Secret that the operator generates.
-pub(crate) const GENERATED_TOKEN_KEY: &str = "token";
+#[doc(hidden)]
+pub const GENERATED_TOKEN_KEY: &str = "token";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
 /// The name of the data volume. The names of the data PVCs start with this name.
@@ -61,6 +65,12 @@ pub const TERMINATION_LOG: &str = layout::TERMINATION_LOG;
 pub const SERVER_CONTAINER: &str = layout::SERVER_CONTAINER;
 /// The init container that restores a backup.
 pub const RESTORE_CONTAINER: &str = "kvs-restore";
+/// The flag of that container for `archive.restoreIfEmpty`.
+#[doc(hidden)]
+pub const RESTORE_IF_EMPTY_FLAG: &str = "--if-empty";
+/// The container of the archiver.
+#[doc(hidden)]
+pub const ARCHIVER_CONTAINER: &str = "kvs-archiver";
 /// The container that makes a backup.
 pub const BACKUP_CONTAINER: &str = "kvs-backup";
 
@@ -79,7 +89,8 @@ pub const PRIVATE_KEY_KEY: &str = "tls.key";
 pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
-pub(crate) const USER_ID: i64 = layout::USER_ID;
+#[doc(hidden)]
+pub const USER_ID: i64 = layout::USER_ID;
 /// The permissions of files that are mounted from a Secret. The server can read the files because it runs in the pod's
 /// group.
 const SECRET_FILE_MODE: i32 = 0o440;

@@ -14,7 +14,7 @@ const OPERATOR_CHART: &str = include_str!("../../../charts/kvs-operator/values.s
 
 /// Fields for which the chart uses a shared definition, because the CRD's schema does not check their format. Each
 /// entry pairs a suffix of the field's path with the name of the definition.
-const SHAPES: [(&str, &str); 32] = [
+const SHAPES: [(&str, &str); 34] = [
     ("affinity", "affinity"),
     ("tolerations", "tolerations"),
     ("nodeSelector", "labels"),
@@ -36,6 +36,8 @@ const SHAPES: [(&str, &str); 32] = [
     ("inFlightBytes", "bytes"),
     ("resources/requests", "quantities"),
     ("resources/limits", "quantities"),
+    ("jobResources/requests", "quantities"),
+    ("jobResources/limits", "quantities"),
     ("cidr", "addressBlock"),
     ("except/items", "addressBlock"),
     ("loadBalancerSourceRanges/items", "addressBlock"),

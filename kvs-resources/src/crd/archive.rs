@@ -4,6 +4,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
+use super::KvsStoreSpec;
 use super::backup::BackupTarget;
 
 /// The archive of a store.
@@ -18,4 +19,18 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 5), regex(pattern = r"^[1-9][0-9]{0,3}[mhd]$"))]
     pub keep: Option<String>,
+
+    /// If true, a store without volumes first restores latest from this archive. It starts empty only if the archive is
+    /// empty, and otherwise waits and says why. spec.bootstrap takes precedence. Setting the field restarts no pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_if_empty: Option<bool>,
+}
+
+impl KvsStoreSpec {
+    /// Whether `archive.restoreIfEmpty` decides how this store starts. A further shard gets a `bootstrap` instead.
+    #[doc(hidden)]
+    pub fn restores_if_empty(&self) -> bool {
+        let is_set = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true));
+        is_set && self.bootstrap.is_none() && self.shard_of.is_none()
+    }
 }

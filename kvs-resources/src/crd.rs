@@ -44,6 +44,8 @@ use kvs_protocol::names::EngineName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::reasons::{FOLLOWING, HANDED_OVER};
+
 pub use archive::Archive;
 pub use auth::{Auth, AuthMode, SecretKeyRef};
 pub use backup::{BackupTarget, BackupVolume, KvsBackup, KvsBackupSpec, KvsBackupStatus, StoreRef};
@@ -68,7 +70,7 @@ pub use service::{IpFamilyPolicy, ServiceOptions, ServiceType, TrafficPolicy};
 pub use shards::{ShardOf, ShardStatus, ShardsStatus};
 pub use status::{
     ConditionType, Endpoints, KvsStoreStatus, Member, MemberRole, RestoreInPlace, Restored, StorageStatus, TlsStatus,
-    find_condition,
+    Warning, find_condition,
 };
 pub use storage::{ClaimRetention, RetentionPolicy, Storage};
 pub use thread_pool::ThreadPool;
@@ -78,6 +80,7 @@ pub use values_schema::store_values_schema;
 
 /// Desired state of the KvsStore. All fields are optional.
 #[derive(CustomResource, KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
+#[cfg_attr(feature = "cel", kube(cel))]
 #[kube(
     group = "kvs.aryavarth.io",
     version = "v1alpha1",
@@ -87,7 +90,6 @@ pub use values_schema::store_values_schema;
     shortname = "kvs",
     category = "aryavarth",
     namespaced,
-    cel,
     status = "KvsStoreStatus",
     derive = "PartialEq",
     doc = "A persistent key-value store served by kvs-server and managed by the Aryavarth KVS operator.",
@@ -118,6 +120,7 @@ pub use values_schema::store_values_schema;
         priority = "1"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Archive", type_ = "string", json_path = r#".status.conditions[?(@.type=="Archiving")].reason"#),
     validation = Rule::new("size(self.metadata.name) <= 48").message(
         "metadata.name must be at most 48 characters, because the names of its pods and Services are made from it"
     ),
@@ -296,6 +299,11 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 
+    /// Resource requests and limits of the pods beside the members: the archiver, backups, and the Jobs and scratch
+    /// stores of kubectl kvs. By default, they request 10m of CPU and 32Mi of memory, and have at most the limits of a member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_resources: Option<Resources>,
+
     /// The Service for clients. It has the name of the store.
     #[serde(default)]
     pub service: ServiceOptions,
@@ -304,7 +312,7 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
 
-    /// TLS for client connections. Unset: plain TCP.
+    /// TLS for client connections. Unset: plain TCP, with a warning if clients send a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
 
@@ -329,7 +337,8 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub common_metadata: Option<CommonMetadata>,
 
-    /// Overrides for the pod template.
+    /// Overrides for the pod template. The archiver, backups and the Jobs of kubectl kvs get its labels, annotations,
+    /// placement, name resolution and security settings, and the environment variables of the container kvs-server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PodTemplateOverlay>,
 
@@ -361,19 +370,16 @@ pub struct KvsStoreSpec {
 
 impl KvsStoreSpec {
     /// Whether the store has `shards`, or is one of the further shards of such a store.
-    pub(crate) fn has_shards(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_shards(&self) -> bool {
         self.shards.is_some() || self.shard_of.is_some()
     }
 }
 
-/// The type of the condition that only a standby has.
-pub(crate) const FOLLOWING: &str = "Following";
-/// The condition reason of a sealed store.
-pub(crate) const HANDED_OVER: &str = "HandedOver";
-
 impl KvsStore {
     /// The conditions of the status; empty if the store has no status yet.
-    pub(crate) fn conditions(&self) -> &[Condition] {
+    #[doc(hidden)]
+    pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 
@@ -390,30 +396,35 @@ impl KvsStore {
     }
 
     /// Whether the store can be backed up. A sealed store serves no key, but may have writes that its successor lacks.
-    pub(crate) fn serves_backups(&self) -> bool {
+    #[doc(hidden)]
+    pub fn serves_backups(&self) -> bool {
         let available = find_condition(self.conditions(), ConditionType::Available);
         self.is_available() || available.is_some_and(|found| found.reason == HANDED_OVER)
     }
 
     /// Whether the store waits for a hand-over.
-    pub(crate) fn is_standby(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_standby(&self) -> bool {
         self.conditions().iter().any(|condition| condition.type_ == FOLLOWING)
     }
 
     /// `spec.readyWhenHibernated`, or its default.
-    pub(crate) fn is_ready_when_hibernated(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_ready_when_hibernated(&self) -> bool {
         let is_of_helm = self.labels().get("app.kubernetes.io/managed-by").is_some_and(|tool| tool == "Helm");
         let is_of_flux = self.labels().contains_key("kustomize.toolkit.fluxcd.io/name");
         self.spec.ready_when_hibernated.unwrap_or(is_of_helm || is_of_flux)
     }
 
     /// The namespace that the store's volumes were created in.
-    pub(crate) fn first_namespace(&self) -> String {
+    #[doc(hidden)]
+    pub fn first_namespace(&self) -> String {
         self.spec.storage.moved_from_namespace.clone().or_else(|| self.namespace()).unwrap_or_default()
     }
 
     /// The store's name as its volumes record it and its servers report it: `namespace/name`.
-    pub(crate) fn name_on_volumes(&self) -> String {
+    #[doc(hidden)]
+    pub fn name_on_volumes(&self) -> String {
         format!("{}/{}", self.first_namespace(), self.name_any())
     }
 

@@ -10,9 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::object_storage::ObjectStorage;
 use super::status::conditions_schema;
+use crate::pod_layout::BACKUP_MOUNT;
+use crate::reasons::{COMPLETE, FAILED};
 
 /// Desired state of the KvsBackup.
 #[derive(CustomResource, KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "cel", kube(cel))]
 #[kube(
     group = "kvs.aryavarth.io",
     version = "v1alpha1",
@@ -22,7 +25,6 @@ use super::status::conditions_schema;
     shortname = "kvsb",
     category = "aryavarth",
     namespaced,
-    cel,
     status = "KvsBackupStatus",
     derive = "PartialEq",
     doc = "One backup of a KvsStore, made by a Job onto a volume of the same namespace or into a bucket.",
@@ -114,9 +116,16 @@ pub struct BackupVolume {
 
 impl BackupTarget {
     /// The directory on the volume or in the bucket; by default the name of the store.
-    pub(crate) fn directory<'a>(&'a self, store: &'a str) -> &'a str {
+    #[doc(hidden)]
+    pub fn directory<'a>(&'a self, store: &'a str) -> &'a str {
         let path = self.object_storage.as_ref().map_or(&self.persistent_volume_claim.path, |storage| &storage.path);
         path.as_deref().unwrap_or(store)
+    }
+
+    /// The mount path of the volume in a pod, or the URL of the bucket.
+    #[doc(hidden)]
+    pub fn root(&self) -> String {
+        self.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url)
     }
 }
 
@@ -134,7 +143,8 @@ impl KvsBackupSpec {
     }
 
     /// Identifies the volume or bucket, and the directory in it.
-    pub(crate) fn location(&self) -> impl PartialEq {
+    #[doc(hidden)]
+    pub fn location(&self) -> impl PartialEq {
         let BackupTarget { persistent_volume_claim: volume, object_storage } = &self.target;
         (&volume.claim_name, object_storage.as_ref().map(ObjectStorage::identity), self.folder())
     }
@@ -199,7 +209,7 @@ impl KvsBackupStatus {
     /// Whether the backup completed or failed.
     #[must_use]
     pub fn is_final(&self) -> bool {
-        self.says("Complete") || self.says("Failed")
+        self.says(COMPLETE) || self.says(FAILED)
     }
 }
 

@@ -84,7 +84,8 @@ pub enum IpFamilyPolicy {
 
 impl IpFamilyPolicy {
     /// The name of this value in the spec of a Service.
-    pub(crate) const fn as_str(self) -> &'static str {
+    #[doc(hidden)]
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::SingleStack => "SingleStack",
             Self::PreferDualStack => "PreferDualStack",

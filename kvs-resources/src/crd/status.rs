@@ -1,4 +1,4 @@
-//! Defines the `status` of a `KvsStore`. `store/status.rs` computes its content.
+//! Defines the `status` of a `KvsStore`. The operator computes its content.
 //!
 //! Invariants: the status of an idle store never changes. Frequently changing numbers are exported as metrics instead.
 //! Each condition records the generation of the spec that it refers to.
@@ -24,6 +24,11 @@ pub struct KvsStoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
+
+    /// Each warning of the condition ConfigurationWarning, with its own reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "atomic"))]
+    pub warnings: Option<Vec<Warning>>,
 
     /// Number of pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,6 +87,15 @@ pub struct KvsStoreStatus {
     /// The shards of a store with spec.shards. The fields about pods and storage describe shard 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsStatus>,
+}
+
+/// A setting that is valid, but may be unintended.
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Warning {
+    /// The kind of the warning, in one word.
+    pub reason: String,
+    /// The setting, and how to change it.
+    pub message: String,
 }
 
 /// A restore in place.

@@ -11,6 +11,7 @@ use super::status::conditions_schema;
 
 /// Desired state of the KvsBackupSchedule.
 #[derive(CustomResource, KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "cel", kube(cel))]
 #[kube(
     group = "kvs.aryavarth.io",
     version = "v1alpha1",
@@ -19,7 +20,6 @@ use super::status::conditions_schema;
     singular = "kvsbackupschedule",
     category = "aryavarth",
     namespaced,
-    cel,
     status = "KvsBackupScheduleStatus",
     derive = "PartialEq",
     doc = "Periodic backups of a KvsStore. The most recent backups are kept.",

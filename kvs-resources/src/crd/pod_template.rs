@@ -1,5 +1,5 @@
-//! Defines `spec.podTemplate`, which holds a user's overrides for the pod template. `store/pod_overrides.rs` validates
-//! and applies them. Also defines `spec.userIds`.
+//! Defines `spec.podTemplate`, which holds a user's overrides for the pod template. The operator validates and
+//! applies them. Also defines `spec.userIds`.
 
 use std::collections::BTreeMap;
 
