@@ -22,11 +22,13 @@ mod backup_policies;
 mod buckets;
 mod charts;
 mod commands;
+mod company;
 mod corruption;
 mod doctor;
 mod durability;
 mod expansion;
 mod fitting_in;
+mod gitops;
 mod going_back;
 mod group;
 mod group_faults;
@@ -151,6 +153,8 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_with_some_keys", going_back::some_keys_return).with_limit(PAGE_LIMIT),
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
+        Test::new("gitops_waits_for_an_unclear_archive", gitops::unclear_archive).with_limit(PAGE_LIMIT),
+        Test::new("gitops_brings_back_all_shards", gitops::shards_return).with_limit(PAGE_LIMIT),
         Test::new("a_standby_gets_the_store_and_gives_it_back", standby::there_and_back).with_limit(PAGE_LIMIT),
         Test::new("a_standby_replaces_a_lost_store", standby::region_is_lost).with_limit(PAGE_LIMIT),
         Test::new("a_standby_gets_a_large_store", standby::large_store).with_limit(3 * PAGE_LIMIT),
@@ -189,7 +193,7 @@ fn more_parallel_tests() -> Vec<Test> {
     tests.map(Test::long).into()
 }
 
-/// The tests that drain or disconnect nodes, and so must run alone.
+/// The tests that drain, taint or disconnect nodes, and so must run alone.
 fn node_tests() -> Vec<Test> {
     let mut tests = vec![
         Test::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails).long(),
@@ -197,6 +201,7 @@ fn node_tests() -> Vec<Test> {
         Test::new("members_are_spread_and_a_shared_majority_is_reported", placement::members_are_spread).long(),
         Test::new("going_back_survives_the_loss_of_a_node", going_back::node_is_away).with_limit(PAGE_LIMIT).long(),
         Test::new("new_volumes_lose_no_write", new_volumes::are_replaced_under_load).with_limit(2 * PAGE_LIMIT).long(),
+        Test::new("gitops_brings_back_a_store_in_a_company", gitops::in_a_company).with_limit(2 * PAGE_LIMIT).long(),
         Test::new("a_deleted_pod_on_a_dead_node_stays_diagnosed", group_faults::node_dies).long(),
     ];
     if is_torture() {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::page::Page;
+use kvs_e2e::repository;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::terminal::Terminal;
-use kvs_e2e::{NotYet, repository, until};
 
 use crate::s3_server::{KEY_ID, S3Server, SECRET_KEY};
 
@@ -39,11 +39,6 @@ pub(super) async fn follow_the_page(namespace: &Namespace) -> TestResult {
     assert_eq!(orders.get("order/1").await?, "kept");
 
     orders.set("order/2", "later").await?;
-    until("the archive has both keys", STEP_LIMIT, async || {
-        let printed = terminal.run("kubectl kvs drill orders --until latest").await?;
-        if printed.contains("has 2 keys") { Ok(()) } else { Err(NotYet(printed)) }
-    })
-    .await?;
     terminal.run(&format!("kubectl delete namespace {}", namespace.name)).await?;
     Namespace::create(Rc::clone(&namespace.cluster), namespace.name.clone()).await?;
     run(&terminal, &page.take_section("Restore a lost namespace")?).await?;

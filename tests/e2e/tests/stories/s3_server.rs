@@ -1,7 +1,7 @@
 //! `S3Server`: a real S3 server (versitygw) with one bucket, for the pods of a test.
 //!
-//! Invariant: the server listens only on the link between this machine and the test cluster. It runs at the cluster's
-//! end of that link, because only that end has routes to the pods.
+//! Invariant: the server listens only on the link between this machine and the test cluster, or on loopback. It runs at
+//! the cluster's end of that link, because only that end has routes to the pods.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,9 @@ use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::{Background, Program};
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::READY_LIMIT;
-use kvs_e2e::{Failure, NotYet, until};
+use kvs_e2e::{Failure, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::net::TcpStream;
 
 use crate::access;
 
@@ -37,8 +36,17 @@ pub(super) struct S3Server {
 impl S3Server {
     /// Starts a server. `scheme` is `http` or `https`.
     pub(super) async fn start(namespace: &Namespace, scheme: &str) -> Result<Self, Failure> {
-        let settings = &namespace.cluster.settings;
         let (host, port) = address_for_pods(namespace).await?;
+        Self::start_at(namespace, scheme, &host, port).await
+    }
+
+    /// Starts a server with TLS on the loopback interface beside the cluster, where pods reach it only through a proxy.
+    pub(super) async fn start_unreachable(namespace: &Namespace) -> Result<Self, Failure> {
+        Self::start_at(namespace, "https", "127.0.0.1", NEXT_PORT.fetch_add(1, Ordering::Relaxed)).await
+    }
+
+    async fn start_at(namespace: &Namespace, scheme: &str, host: &str, port: u16) -> Result<Self, Failure> {
+        let settings = &namespace.cluster.settings;
         let address = format!("{host}:{port}");
         let directory = tempfile::tempdir().map_err(Failure::io("creating the S3 server's directory"))?;
         fs::create_dir_all(directory.path().join("buckets").join(BUCKET)).map_err(Failure::io("creating a bucket"))?;
@@ -49,14 +57,13 @@ impl S3Server {
             .args(["--quiet", "--port", &address]);
         let mut certificate = String::new();
         if scheme == "https" {
-            certificate = write_certificate(&host, directory.path())?;
+            certificate = write_certificate(host, directory.path())?;
             // The paths must be absolute, because the server changes its working directory.
             let (chain, key) = (directory.path().join("server.pem"), directory.path().join("server.key"));
             program = program.args([Path::new("--cert"), &chain, Path::new("--key"), &key]);
         }
         let process = program.args(["posix", "buckets"]).start()?;
-        let connect = async || TcpStream::connect(&address).await.map_err(|error| NotYet(error.to_string()));
-        until("the S3 server listens", READY_LIMIT, connect).await?;
+        wait_until_listening(namespace, directory.path(), host, port).await?;
         Ok(Self { endpoint: format!("{scheme}://{address}"), certificate, _process: process, directory })
     }
 
@@ -102,6 +109,16 @@ pub(super) fn beside_the_cluster(namespace: &Namespace, directory: &Path) -> Pro
     let cluster = namespace.cluster.settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
     let network = format!("--net=/run/netns/kvs-{}", cluster.display());
     Program::new(Path::new("nsenter"), directory).current_directory(directory).args([network])
+}
+
+/// Waits until a server [beside the cluster](beside_the_cluster) accepts connections.
+pub(super) async fn wait_until_listening(namespace: &Namespace, directory: &Path, host: &str, port: u16) -> TestResult {
+    let connect = format!(": </dev/tcp/{host}/{port}");
+    until(format!("a server listens at port {port}"), READY_LIMIT, async || {
+        beside_the_cluster(namespace, directory).args(["bash", "-c", &connect]).succeed().await?;
+        Ok(())
+    })
+    .await
 }
 
 /// Writes a self-signed certificate for `host` and its key. Returns the certificate.
