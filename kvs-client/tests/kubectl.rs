@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use support::cluster::{Cluster, pod, store};
+use support::cluster::{Cluster, condition, pod, store};
 use support::{Outcome, client, run, until};
 
 /// A secret that must not appear in any output.
@@ -55,10 +55,9 @@ impl Setup {
     fn set_condition(&self, name: &str, status: &str, reason: &str) {
         let mut state = self.cluster.state();
         let store = state.store.as_mut().unwrap();
-        let generation = store["metadata"]["generation"].clone();
-        store["status"]["conditions"] = json!([
-            {"type": name, "status": status, "reason": reason, "message": "words", "observedGeneration": generation},
-        ]);
+        let mut condition = condition(name, status, reason, "words");
+        condition["observedGeneration"] = store["metadata"]["generation"].clone();
+        store["status"]["conditions"] = json!([condition]);
     }
 
     fn hibernate(&self) {
@@ -85,6 +84,10 @@ fn list(kind: &str, items: &Value) -> Value {
         _ => "v1",
     };
     json!({"apiVersion": version, "kind": kind, "metadata": {}, "items": items})
+}
+
+fn archive() -> Value {
+    json!({"target": {"objectStorage": {"bucket": "shop", "credentialsSecretRef": {"name": "keys"}}}})
 }
 
 fn operator() -> Value {
@@ -215,7 +218,7 @@ fn doctor_lists_the_cause_and_the_unreadable_parts() {
 #[test]
 fn doctor_mentions_a_store_without_backups_and_stays_ok() {
     let of = |store: &str, works: bool| {
-        let complete = json!({"type": "Complete", "status": if works { "True" } else { "False" }});
+        let complete = condition("Complete", if works { "True" } else { "False" }, "", "");
         let spec = json!({"storeRef": {"name": store}, "suspend": !works});
         json!([{"metadata": {"name": "daily"}, "spec": spec, "status": {"conditions": [complete]}}])
     };
@@ -224,7 +227,7 @@ fn doctor_mentions_a_store_without_backups_and_stays_ok() {
         (of("orders", false), of("orders", false), Value::Null, true),
         (of("orders", true), json!([]), Value::Null, false),
         (json!([]), of("orders", true), Value::Null, false),
-        (json!([]), json!([]), json!({"keep": "7d"}), false),
+        (json!([]), json!([]), archive(), false),
     ] {
         let setup = Setup::new();
         setup.cluster.state().store.as_mut().unwrap()["spec"]["archive"] = archive;
@@ -410,11 +413,10 @@ fn repair_fails_at_once_if_its_job_failed_without_a_pod() {
 
 #[test]
 fn backup_and_restore_create_resources_and_report_the_result() {
-    let backup = |condition: &str| {
+    let backup = |result: &str| {
         json!({"apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsBackup", "metadata": {"name": "monday"},
                "spec": {"storeRef": {"name": "orders"}},
-               "status": {"sizeBytes": 7, "path": "orders/monday", "conditions": [
-                   {"type": condition, "status": "True", "reason": "JobFailed", "message": "no space"}]}})
+               "status": {"sizeBytes": 7, "path": "orders/monday", "conditions": [condition(result, "True", "JobFailed", "no space")]}})
     };
     let setup = Setup::new();
     setup.cluster.state().objects.push(("kvsbackups", 200, backup("Complete")));
@@ -489,6 +491,33 @@ fn backups_lists_a_bucket_or_names_the_cause_and_deletes_its_job() {
     assert_eq!(paths, ["PATH", "orders/monday", "orders/tuesday"], "{outcome:?}");
     Setup::new().run("backups").assert_fails_naming(2, &["--claim", "--bucket"]);
     Setup::new().run("backups --bucket shop").assert_fails_naming(2, &["--secret"]);
+}
+
+#[test]
+fn a_drill_fits_into_a_quota_and_has_the_users_labels_and_proxy() {
+    let setup = with_listing(0, "");
+    let proxy = json!({"name": "HTTPS_PROXY", "value": "http://127.0.0.1:9"});
+    let pod = json!({"tolerations": [{"key": "shop"}], "containers": [{"name": "kvs-server", "env": [proxy]}]});
+    setup.cluster.state().store.as_mut().unwrap()["spec"] = json!({
+        "archive": archive(), "resources": {"requests": {"cpu": "500m"}},
+        "podTemplate": {"metadata": {"labels": {"team": "shop"}}, "spec": pod},
+    });
+    let ready = || store("True", "", "");
+    setup.cluster.state().objects.extend([("POST /apis/kvs", 201, ready()), ("-drill-", 200, ready())]);
+    setup.run(&format!("drill orders {BUCKET} --image server --size 1Gi"));
+    let created: Vec<_> = setup.writes().into_iter().filter(|(path, _)| path.starts_with("POST")).collect();
+    let [(_, job), (_, scratch)] = &created[..] else { panic!("{created:?}") };
+    let template = &job["spec"]["template"];
+    for object in [job, template, scratch] {
+        assert_eq!(object["metadata"]["labels"]["team"], "shop", "{object}");
+    }
+    let container = &template["spec"]["containers"][0];
+    for resources in [&container["resources"], &scratch["spec"]["resources"]] {
+        assert_eq!(resources["requests"]["cpu"], "10m");
+    }
+    assert!(container["env"].as_array().unwrap().contains(&proxy), "{container}");
+    assert_eq!(template["spec"]["tolerations"], pod["tolerations"]);
+    assert_eq!((&scratch["spec"]["storage"]["size"], &scratch["spec"]["archive"]), (&"1Gi".into(), &Value::Null));
 }
 
 #[test]

@@ -352,6 +352,9 @@ pub(crate) struct DrillFlags {
     /// The server image that reads and restores the backup; by default that of the store or the operator
     #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
     pub(crate) image: Option<String>,
+    /// The size of the scratch store's volume, such as 2Gi; by default that of the store
+    #[arg(long, value_name = "SIZE", env = "KVS_DRILL_SIZE")]
+    pub(crate) size: Option<String>,
     /// The maximum time to wait for the list of backups, and then for the restore
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_DRILL_WAIT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]

@@ -4,6 +4,8 @@
 //! Invariants: each call names the permission that it needs, and has a time limit. A proxy from the environment is used
 //! only where kubectl would use it. No error contains the URL of a proxy, which may include a password.
 
+mod condition;
+mod object;
 mod port;
 
 use std::error::Error as StdError;
@@ -15,14 +17,12 @@ use futures::FutureExt as _;
 use hyper_util::client::proxy::matcher::Matcher;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use k8s_openapi::jiff::Timestamp;
-use kube::api::{
-    ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
-};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::client::UpgradeConnectionError;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config, Resource};
+use kvs_resources::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -33,6 +33,8 @@ use crate::connection::retry::Retry;
 use crate::connection::stream::Stream;
 use crate::error::Error;
 
+pub(crate) use condition::Condition;
+pub(crate) use object::{BackupObject, ScheduleObject, StoreObject};
 use port::ForwardedPort;
 
 /// The `fieldManager` name that this program sends with its writes.
@@ -43,17 +45,15 @@ const ANNOTATION_MANAGER: &str = "kvs-client";
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
 /// The maximum number of objects in a list.
 const MAX_OBJECTS: u32 = 500;
-/// The largest valid `spec.replicas`.
-const MAX_MEMBERS: u64 = 5;
 /// The API group of this project's custom resources.
 const GROUP: &str = "kvs.aryavarth.io";
 
-/// The kind and the plural name of a custom resource.
+/// The type of a custom resource, and its plural name.
 #[derive(Clone, Copy)]
-pub(crate) struct Kind(&'static str, &'static str);
-pub(crate) const STORE: Kind = Kind("KvsStore", "kvsstores");
-pub(crate) const BACKUP: Kind = Kind("KvsBackup", "kvsbackups");
-pub(crate) const SCHEDULE: Kind = Kind("KvsBackupSchedule", "kvsbackupschedules");
+pub(crate) struct Kind(fn(&()) -> ApiResource, &'static str);
+pub(crate) const STORE: Kind = Kind(ApiResource::erase::<KvsStore>, "kvsstores");
+pub(crate) const BACKUP: Kind = Kind(ApiResource::erase::<KvsBackup>, "kvsbackups");
+const SCHEDULE: Kind = Kind(ApiResource::erase::<KvsBackupSchedule>, "kvsbackupschedules");
 
 /// A namespace and the client for its API server.
 #[derive(Clone)]
@@ -111,36 +111,45 @@ impl Cluster {
         }
     }
 
-    /// Returns an untyped API for a custom resource of this project. The client reads the fields as JSON, so that it
-    /// does not depend on the operator's crate.
-    fn objects(&self, Kind(kind, plural): Kind) -> (Api<DynamicObject>, ApiResource) {
-        let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, "v1alpha1", kind), plural);
+    /// Returns an untyped API for a custom resource of this project, so that no unknown field is lost.
+    fn objects(&self, Kind(resource, _): Kind) -> (Api<DynamicObject>, ApiResource) {
+        let resource = resource(&());
         (Api::namespaced_with(self.client.clone(), &self.namespace, &resource), resource)
     }
 
-    /// Reads a store or a backup.
-    pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value, ClusterError> {
+    async fn get(&self, kind: Kind, name: &str) -> Result<Value, ClusterError> {
         self.call(Permission::namespaced("get", kind.1, GROUP), self.objects(kind).0.get(name)).await.map(json)
     }
 
-    /// Creates a store or a backup.
-    pub(crate) async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<Value, ClusterError> {
-        self.create_owned(kind, name, spec, None).await
+    pub(crate) async fn store(&self, name: &str) -> Result<StoreObject, ClusterError> {
+        self.get(STORE, name).await.map(StoreObject::new)
     }
 
-    /// Like [`Self::create`]. Kubernetes deletes the object with its owner.
-    pub(crate) async fn create_owned(
+    /// Like [`Self::store`], for a store that may not exist.
+    pub(crate) async fn store_if_any(&self, name: &str) -> Result<StoreObject, ClusterError> {
+        match self.store(name).await {
+            Err(ClusterError::NotFound { .. }) => Ok(StoreObject::missing(name)),
+            store => store,
+        }
+    }
+
+    pub(crate) async fn backup(&self, name: &str) -> Result<BackupObject, ClusterError> {
+        self.get(BACKUP, name).await.map(BackupObject::new)
+    }
+
+    /// Creates a store or a backup.
+    pub(crate) async fn create(
         &self,
         kind: Kind,
         name: &str,
+        metadata: ObjectMeta,
         spec: Value,
-        owner: Option<OwnerReference>,
-    ) -> Result<Value, ClusterError> {
+    ) -> Result<(), ClusterError> {
         let (api, resource) = self.objects(kind);
         let mut object = DynamicObject::new(name, &resource).data(serde_json::json!({"spec": spec}));
-        object.metadata.owner_references = owner.map(|owner| vec![owner]);
+        object.metadata = ObjectMeta { name: Some(name.to_owned()), ..metadata };
         let permission = Permission::namespaced("create", kind.1, GROUP);
-        self.call(permission, api.create(&PostParams::default(), &object)).await.map(json)
+        self.call(permission, api.create(&PostParams::default(), &object)).await.map(drop)
     }
 
     /// Deletes a store or a backup. Kubernetes deletes the objects that it owns afterwards.
@@ -150,26 +159,29 @@ impl Cluster {
     }
 
     /// Merges fields into a store with a merge patch.
-    pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
+    pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<StoreObject, ClusterError> {
         self.patch_store_as(FIELD_MANAGER, name, fields).await
     }
 
     /// Sets or removes an annotation. The API server refuses that if `store` is not the current version.
     pub(crate) async fn annotate(
         &self,
-        store: &Value,
+        store: &StoreObject,
         name: &str,
         value: Option<String>,
-    ) -> Result<Value, ClusterError> {
-        let version = &store["metadata"]["resourceVersion"];
+    ) -> Result<StoreObject, ClusterError> {
+        let version = &store.metadata.resource_version;
         let fields = serde_json::json!({"metadata": {"resourceVersion": version, "annotations": {name: value}}});
-        self.patch_store_as(ANNOTATION_MANAGER, name_of(store), &fields).await
+        self.patch_store_as(ANNOTATION_MANAGER, store.name(), &fields).await
     }
 
-    async fn patch_store_as(&self, manager: &str, name: &str, fields: &Value) -> Result<Value, ClusterError> {
+    async fn patch_store_as(&self, manager: &str, name: &str, fields: &Value) -> Result<StoreObject, ClusterError> {
         let parameters = PatchParams { field_manager: Some(manager.into()), ..PatchParams::default() };
         let (stores, permission) = (self.objects(STORE).0, Permission::namespaced("patch", STORE.1, GROUP));
-        self.call(permission, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
+        self.call(permission, stores.patch(name, &parameters, &Patch::Merge(fields)))
+            .await
+            .map(json)
+            .map(StoreObject::new)
     }
 
     /// The API of a built-in resource in this namespace.
@@ -177,8 +189,19 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Lists the stores, backups or schedules of the namespace.
-    pub(crate) async fn all(&self, kind: Kind) -> Result<Vec<Value>, ClusterError> {
+    pub(crate) async fn stores(&self) -> Result<Vec<StoreObject>, ClusterError> {
+        Ok(self.all(STORE).await?.into_iter().map(StoreObject::new).collect())
+    }
+
+    pub(crate) async fn backups(&self) -> Result<Vec<BackupObject>, ClusterError> {
+        Ok(self.all(BACKUP).await?.into_iter().map(BackupObject::new).collect())
+    }
+
+    pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleObject>, ClusterError> {
+        Ok(self.all(SCHEDULE).await?.into_iter().map(ScheduleObject::new).collect())
+    }
+
+    async fn all(&self, kind: Kind) -> Result<Vec<Value>, ClusterError> {
         let (api, permission) = (self.objects(kind).0, Permission::namespaced("list", kind.1, GROUP));
         Ok(self.call(permission, api.list(&ListParams::default())).await?.items.iter().map(json).collect())
     }
@@ -309,76 +332,11 @@ fn with_sources(error: &dyn StdError) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The label selector for a store's pods. Uses `status.selector` if it is set, and otherwise the labels that the
-/// operator puts on the pods.
-pub(crate) fn selector(store: &Value, name: &str) -> String {
-    match store.pointer("/status/selector").and_then(Value::as_str) {
-        Some(selector) if !selector.is_empty() => selector.to_owned(),
-        _ => format!(
-            "app.kubernetes.io/name=kvs-store,app.kubernetes.io/instance={name},app.kubernetes.io/component=server"
-        ),
-    }
-}
-
-/// The number of a store's members, including those that are being added or removed; at least 1.
-pub(crate) fn member_count(store: &Value) -> u64 {
-    let listed = store["status"]["members"].as_array().map_or(0, |members| members.len() as u64);
-    store["spec"]["replicas"].as_u64().unwrap_or(1).clamp(1, MAX_MEMBERS).max(listed)
-}
-
-/// A condition of an object's status.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Condition {
-    pub(crate) holds: bool,
-    pub(crate) reason: String,
-    pub(crate) message: String,
-    /// Whether the condition describes the current spec.
-    pub(crate) is_current: bool,
-    /// The time of the last transition.
-    pub(crate) since: Option<Timestamp>,
-}
-
-impl Condition {
-    /// Finds a condition by its type.
-    pub(crate) fn find(object: &Value, name: &str) -> Option<Self> {
-        let conditions = object.pointer("/status/conditions")?.as_array()?;
-        let found = conditions.iter().find(|condition| condition["type"] == name)?;
-        let text = |field: &str| found[field].as_str().unwrap_or_default().trim().to_owned();
-        let generation = object.pointer("/metadata/generation").and_then(Value::as_i64);
-        let observed = found["observedGeneration"].as_i64();
-        Some(Self {
-            holds: found["status"] == "True",
-            reason: text("reason"),
-            message: text("message"),
-            is_current: observed.is_none() || generation.is_none() || observed >= generation,
-            since: found["lastTransitionTime"].as_str().and_then(|time| time.parse().ok()),
-        })
-    }
-
-    /// Finds a condition by its type. If the condition is missing or describes an older spec, returns a message that
-    /// says what the operator has not done yet.
-    pub(crate) fn current(store: &Value, name: &str) -> Result<Self, String> {
-        match Self::find(store, name) {
-            None => Err("the operator has not reported about it yet (is kvs-operator running?)".to_owned()),
-            Some(found) if !found.is_current => Err("the operator has not processed the last change yet".to_owned()),
-            Some(found) => Ok(found),
-        }
-    }
-
-    /// Returns the Ready condition if the store is ready. Otherwise returns the operator's explanation.
-    pub(crate) fn ready(store: &Value) -> Result<Self, String> {
-        let ready = Self::current(store, "Ready")?;
-        if ready.holds { Ok(ready) } else { Err(ready.summary()) }
-    }
-
-    /// The reason and the message as one sentence.
-    pub(crate) fn summary(&self) -> String {
-        match (self.reason.as_str(), self.message.as_str()) {
-            ("", message) => message.to_owned(),
-            (reason, "") => reason.to_owned(),
-            (reason, message) => format!("{reason}: {message}"),
-        }
-    }
+/// Whether a pod has the condition Ready, and is not being deleted.
+pub(crate) fn is_pod_ready(pod: &Value) -> bool {
+    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+    pod["metadata"]["deletionTimestamp"].is_null()
+        && conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
 /// The name of an object.
@@ -419,9 +377,15 @@ mod tests {
     }
 
     #[test]
-    fn the_pod_selector_comes_from_the_status_or_the_default_labels() {
-        assert_eq!(selector(&json!({"status": {"selector": "a=b"}}), "orders"), "a=b");
-        assert!(selector(&json!({}), "orders").contains("app.kubernetes.io/instance=orders"));
+    fn a_pod_that_is_being_deleted_is_not_ready() {
+        let pod = |ready: &str, deleted: Option<&str>| {
+            json!({
+                "metadata": {"name": "orders-0", "deletionTimestamp": deleted},
+                "status": {"conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": ready}]},
+            })
+        };
+        assert!(is_pod_ready(&pod("True", None)));
+        assert!(!is_pod_ready(&pod("False", None)) && !is_pod_ready(&pod("True", Some("2026-01-01T00:00:00Z"))));
     }
 
     #[test]

@@ -4,13 +4,14 @@
 //! cluster.
 
 use k8s_openapi::jiff::Timestamp;
-use serde_json::{Value, json};
+use kvs_resources::reasons;
+use serde_json::json;
 
 use super::shards;
 use super::target::Target;
 use crate::arguments::KubectlBackupFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, Condition, STORE};
+use crate::connection::api_server::{BACKUP, BackupObject, Cluster};
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
@@ -27,10 +28,12 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let store = &flags.store.name;
     // Fail early if the store does not exist. Otherwise the operator would keep the KvsBackup waiting for the store.
-    shards::require_whole(&cluster.get(STORE, store).await?, id)?;
+    let original = cluster.store(store).await?;
+    shards::require_whole(&original, id)?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
     let target = Target::find(cluster, Some(store), &flags.target).await?;
-    cluster.create(BACKUP, &name, json!({"storeRef": {"name": store}, "target": target.to_spec()})).await?;
+    let spec = json!({"storeRef": {"name": store}, "target": target.to_spec()});
+    cluster.create(BACKUP, &name, original.user_metadata(), spec).await?;
     let place = format!("{}/{name}", cluster.namespace);
     let next = id.kubectl(&format!("get kvsbackup {name}"));
     let Some(limit) = flags.wait.limit() else {
@@ -38,17 +41,19 @@ pub(super) async fn run(
         return output.report(&format!("{place} was created; `{next}` shows its progress"), &object);
     };
     let poll = async || {
-        let backup = cluster.get(BACKUP, &name).await?;
+        let backup = cluster.backup(&name).await?;
         let failure = match State::of(&backup) {
             State::InProgress(progress) => return Ok(Err(progress)),
-            State::Made => return Ok(Ok(backup["status"].clone())),
+            State::Made => return Ok(Ok(backup)),
             State::Found(message) => format!("no new backup {place} was made: {message}"),
             State::Failed(cause) => format!("backup {place} failed: {cause}"),
         };
         Err(ClusterError::WrongState(failure).into())
     };
-    let status = cluster.wait_for(&format!("backup {place} is complete"), limit, &next, poll).await?;
-    let (bytes, path) = (status["sizeBytes"].as_u64().unwrap_or(0), status["path"].as_str().unwrap_or_default());
+    let backup = cluster.wait_for(&format!("backup {place} is complete"), limit, &next, poll).await?;
+    let bytes = backup.status.size_bytes.unwrap_or(0);
+    let path = backup.status.path.as_deref().unwrap_or_default();
+    let status = &backup.json()["status"];
     let text = format!(
         "{place} is complete: {bytes} bytes in {}; `kubectl kvs restore NEWSTORE --from {name} --namespace {}` \
          makes a store of it",
@@ -78,13 +83,15 @@ pub(super) enum State {
 }
 
 impl State {
-    pub(super) fn of(backup: &Value) -> Self {
-        match (Condition::find(backup, "Complete"), Condition::find(backup, "Failed")) {
-            (Some(complete), _) if complete.holds && complete.reason == "BackupFound" => Self::Found(complete.message),
+    pub(super) fn of(backup: &BackupObject) -> Self {
+        match (backup.condition(reasons::COMPLETE), backup.condition(reasons::FAILED)) {
+            (Some(complete), _) if complete.holds && complete.reason == reasons::BACKUP_FOUND => {
+                Self::Found(complete.message)
+            }
             (Some(complete), _) if complete.holds => Self::Made,
             (_, Some(failed)) if failed.holds => Self::Failed(failed.summary()),
             (Some(complete), _) if !complete.summary().is_empty() => Self::InProgress(complete.summary()),
-            _ if backup["status"]["startedAt"].is_string() => Self::InProgress("its Job is running".to_owned()),
+            _ if backup.status.started_at.is_some() => Self::InProgress("its Job is running".to_owned()),
             _ => Self::InProgress("the operator has not started it yet (is kvs-operator running?)".to_owned()),
         }
     }
@@ -105,17 +112,18 @@ mod tests {
     #[test]
     fn a_backup_ends_only_when_complete_or_failed_is_true() {
         let with = |name: &str, status: &str| {
-            json!({"status": {"conditions": [
-                {"type": name, "status": status, "reason": "JobFailed", "message": "no space"},
-            ]}})
+            let condition = json!({"type": name, "status": status, "reason": "JobFailed", "message": "no space"});
+            BackupObject::example(json!({"status": {"conditions": [condition]}}))
         };
-        assert!(matches!(State::of(&json!({})), State::InProgress(text) if text.contains("kvs-operator")));
+        assert!(
+            matches!(State::of(&BackupObject::new(json!({}))), State::InProgress(text) if text.contains("kvs-operator"))
+        );
         assert_eq!(State::of(&with("Complete", "True")), State::Made);
         assert_eq!(State::of(&with("Failed", "True")), State::Failed("JobFailed: no space".into()));
         assert_eq!(State::of(&with("Complete", "False")), State::InProgress("JobFailed: no space".into()));
         let found = json!({"status": {"conditions": [
             {"type": "Complete", "status": "True", "reason": "BackupFound", "message": "of May"},
         ]}});
-        assert_eq!(State::of(&found), State::Found("of May".into()));
+        assert_eq!(State::of(&BackupObject::example(found)), State::Found("of May".into()));
     }
 }

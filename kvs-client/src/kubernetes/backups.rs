@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{ListParams, LogParams};
@@ -15,16 +16,18 @@ use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_protocol::kubernetes::layout::TERMINATION_LOG;
 use kvs_protocol::termination::{Refusal, TerminationMessage};
+use kvs_resources::names;
+use kvs_resources::pods::{Access, Size};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::collect::DEPLOYMENT_SELECTOR;
 use super::job::{self, Job, State};
 use super::logs::READ_LOGS;
-use super::target::{Access, Target};
+use super::target::Target;
 use crate::arguments::KubectlBackupsFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, STORE, name_of};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 use crate::escape;
 use crate::interrupt::DeferredSignals;
@@ -59,8 +62,8 @@ pub(super) struct Listed {
 /// A Job that reads a target.
 pub(super) struct Reader<'a> {
     pub(super) cluster: &'a Cluster,
-    /// The store whose settings the Job gets; may be null.
-    pub(super) store: &'a Value,
+    /// The store whose settings the Job gets; may be missing.
+    pub(super) store: &'a StoreObject,
     pub(super) image: Option<&'a str>,
     pub(super) limit: Duration,
 }
@@ -75,7 +78,7 @@ impl Listed {
     pub(super) fn newest(
         mut listed: Vec<Self>,
         directory: &str,
-        store: &Value,
+        store: &StoreObject,
         id: &StoreName,
         from_store: Option<&str>,
     ) -> Result<Self, Option<String>> {
@@ -93,8 +96,8 @@ impl Listed {
 }
 
 /// The name of a store as its volumes and its backups have it.
-pub(super) fn name_on_volumes(store: &Value, id: &StoreName) -> String {
-    format!("{}/{}", store["spec"]["storage"]["movedFromNamespace"].as_str().unwrap_or(&id.namespace), id.name)
+pub(super) fn name_on_volumes(store: &StoreObject, id: &StoreName) -> String {
+    format!("{}/{}", store.spec.storage.moved_from_namespace.as_ref().unwrap_or(&id.namespace), id.name)
 }
 
 /// Prints the backups, the oldest first, and then the archive.
@@ -102,7 +105,10 @@ pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupsFlags, output: 
     let name = flags.name.as_deref();
     let target = Target::find(cluster, name, &flags.target).await?;
     let target = name.map_or_else(|| target.clone(), |name| target.or_in(name));
-    let store = &store_if_any(cluster, name).await?;
+    let store = &match name {
+        Some(name) => cluster.store_if_any(name).await?,
+        None => StoreObject::missing(""),
+    };
     let reader = Reader { cluster, store, image: flags.image.as_deref(), limit: Duration::from_secs(flags.wait) };
     let mut log = reader.read(&target, &[]).await?;
     let backups = reader.backups_in(&log, &target).await;
@@ -145,15 +151,6 @@ pub(super) fn objects<T: serde::de::DeserializeOwned>(log: &str, name: &str) -> 
     lines.filter_map(|line| T::deserialize(line.get(name)?).ok()).collect()
 }
 
-/// Reads a store; null if it does not exist.
-pub(super) async fn store_if_any(cluster: &Cluster, name: Option<&str>) -> Result<Value, ClusterError> {
-    let Some(name) = name else { return Ok(Value::Null) };
-    match cluster.get(STORE, name).await {
-        Err(ClusterError::NotFound { .. }) => Ok(Value::Null),
-        store => store,
-    }
-}
-
 impl Reader<'_> {
     /// Lists the backups in `target`, the oldest first.
     pub(super) async fn list(&self, target: &Target) -> Result<Vec<Listed>, Error> {
@@ -181,14 +178,14 @@ impl Reader<'_> {
     /// The backups in the log of a Job, with what their KvsBackups add.
     async fn backups_in(&self, log: &str, target: &Target) -> Vec<Listed> {
         let mut backups: Vec<Listed> = log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-        let known = if backups.is_empty() { Vec::new() } else { self.cluster.all(BACKUP).await.unwrap_or_default() };
+        let known = if backups.is_empty() { Vec::new() } else { self.cluster.backups().await.unwrap_or_default() };
         for backup in &mut backups {
             if let Some(directory) = target.path() {
                 backup.path = format!("{directory}/{}", backup.path);
             }
-            if let Some(status) = known.iter().map(|it| &it["status"]).find(|status| status["path"] == backup.path) {
-                (backup.started, backup.keys) =
-                    (status["startedAt"].as_str().map(str::to_owned), status["keys"].as_u64());
+            if let Some(known) = known.iter().find(|known| known.status.path.as_ref() == Some(&backup.path)) {
+                backup.started = known.status.started_at.clone();
+                backup.keys = known.status.keys.and_then(|keys| keys.try_into().ok());
             }
         }
         backups
@@ -201,16 +198,17 @@ impl Reader<'_> {
 
     /// Runs a command whose next word is the target, and returns its log.
     pub(super) async fn run(&self, command: &[&str], target: &Target, flags: &[String]) -> Result<String, Error> {
+        target.require_readable()?;
         let location = target.location();
         let mut command = [command, &[&location, "--termination-log", TERMINATION_LOG]].concat();
         command.extend(flags.iter().map(String::as_str));
         let Self { cluster, store, limit, .. } = *self;
         let image = match self.image {
-            Some(image) => image.into(),
+            Some(image) => image.to_owned(),
             None => default_image(cluster, store).await?,
         };
         let signals = DeferredSignals::begin();
-        let job = Job::create(cluster, manifest(store, target, &command, &image, limit)).await?;
+        let job = Job::create(cluster, &manifest(store, target, &command, &image, limit)).await?;
         let log = signals.interruptible(read(cluster, &job, target, limit)).await;
         if let Err(error) = job.delete().await {
             print_info(&format!("Job {} was not deleted: {error}", job.name));
@@ -219,38 +217,37 @@ impl Reader<'_> {
     }
 }
 
-fn manifest(store: &Value, target: &Target, command: &[&str], image: &Value, limit: Duration) -> Value {
-    let mut job = job::manifest(store, "kvs-backups-", CONTAINER, image, command);
+/// The Job that runs `command` on a target. `limit` is the time for which the caller waits.
+pub(super) fn manifest(
+    store: &StoreObject,
+    target: &Target,
+    command: &[&str],
+    image: &str,
+    limit: Duration,
+) -> batch::Job {
+    let mut pod = target.grant(job::pod(store, CONTAINER, image, command, Size::Small), Access::Read);
+    if store.spec.archive.is_some() {
+        pod = pod.beside(names::ARCHIVER, store.name().to_owned());
+    }
+    let mut job = job::manifest(store, "kvs-backups-", pod);
     // If this program is killed, Kubernetes ends the Job.
-    job["spec"]["activeDeadlineSeconds"] = limit.as_secs().into();
-    target.grant(&mut job, Access::Read);
-    let pod = &mut job["spec"]["template"]["spec"];
-    if Target::of_archive(store).is_some() {
-        // A volume with ReadWriteOnce can be mounted only on the node of the archiver.
-        let archiver = json!({"matchLabels": {"kvs.aryavarth.io/archiver": name_of(store)}});
-        let term = json!({"weight": 100, "podAffinityTerm": {"labelSelector": archiver, "topologyKey": "kubernetes.io/hostname"}});
-        pod["affinity"] = json!({"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}});
-    }
-    if store.is_null() {
-        // A quota admits only pods that declare their resources.
-        pod["containers"][0]["resources"] = json!({"limits": {"cpu": "100m", "memory": "128Mi"}});
-    }
+    job.spec.get_or_insert_default().active_deadline_seconds = limit.as_secs().try_into().ok();
     job
 }
 
 /// The store's own image or the operator's default. The image that the pods run comes last, because it may be older.
-pub(super) async fn default_image(cluster: &Cluster, store: &Value) -> Result<Value, ClusterError> {
-    let is_set = |image: &&Value| image.as_str().is_some_and(|image| !image.is_empty());
-    if is_set(&&store["spec"]["image"]) {
-        return Ok(store["spec"]["image"].clone());
+pub(super) async fn default_image(cluster: &Cluster, store: &StoreObject) -> Result<String, ClusterError> {
+    if let Some(image) = &store.spec.image {
+        return Ok(image.clone());
     }
     let deployments = Api::<Deployment>::all(cluster.client.clone());
     let operators = cluster.list(deployments, ListParams::default().labels(DEPLOYMENT_SELECTOR)).await;
     let containers = operators.iter().flatten().map(|operator| &operator["spec"]["template"]["spec"]["containers"]);
     let containers = containers.filter_map(Value::as_array).flatten();
     let variables = containers.filter_map(|container| container["env"].as_array()).flatten();
-    let defaults = variables.filter(|variable| variable["name"] == "KVS_SERVER_IMAGE").map(|found| &found["value"]);
-    defaults.chain([&store["status"]["image"]]).find(is_set).cloned().ok_or_else(|| {
+    let defaults =
+        variables.filter(|variable| variable["name"] == "KVS_SERVER_IMAGE").filter_map(|found| found["value"].as_str());
+    defaults.chain(store.status.image.as_deref()).find(|image| !image.is_empty()).map(str::to_owned).ok_or_else(|| {
         let cause = operators.as_ref().err().map_or_else(|| "no operator is installed".to_owned(), ClusterError::short);
         ClusterError::WrongState(format!("cannot find the server's image ({cause}); name it with --image IMAGE"))
     })

@@ -4,12 +4,14 @@
 //! Invariants: if the field already has the requested value, the store is not patched. The command ignores conditions
 //! that describe an older spec.
 
-use serde_json::{Value, json};
+use kvs_resources::crd::ConditionType;
+use kvs_resources::reasons;
+use serde_json::json;
 
 use super::shards;
 use crate::arguments::ChangeFlags;
 use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, Condition, STORE};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 use crate::output::Output;
 
@@ -22,7 +24,7 @@ pub(super) struct Change {
     value: &'static str,
     default: &'static str,
     /// The condition that shows completion: its type, its status and, if it matters, its reason.
-    condition: (&'static str, bool, Option<&'static str>),
+    condition: (ConditionType, bool, Option<&'static str>),
 }
 
 pub(super) const HIBERNATE: Change = Change {
@@ -30,28 +32,28 @@ pub(super) const HIBERNATE: Change = Change {
     field: "desiredState",
     value: "Hibernated",
     default: "Running",
-    condition: ("Available", false, Some("Hibernated")),
+    condition: (ConditionType::Available, false, Some(reasons::HIBERNATED)),
 };
 pub(super) const RESUME: Change = Change {
     done: "is running and ready",
     field: "desiredState",
     value: "Running",
     default: "Running",
-    condition: ("Ready", true, None),
+    condition: (ConditionType::Ready, true, None),
 };
 pub(super) const PAUSE: Change = Change {
     done: "is paused: the operator changes nothing until `kubectl kvs unpause`",
     field: "reconcilePolicy",
     value: "Paused",
     default: "Managed",
-    condition: ("Paused", true, None),
+    condition: (ConditionType::Paused, true, None),
 };
 pub(super) const UNPAUSE: Change = Change {
     done: "is managed by the operator again",
     field: "reconcilePolicy",
     value: "Managed",
     default: "Managed",
-    condition: ("Paused", false, Some("Managed")),
+    condition: (ConditionType::Paused, false, Some(reasons::MANAGED)),
 };
 
 impl Change {
@@ -64,7 +66,7 @@ impl Change {
         output: Output,
     ) -> Result<(), Error> {
         let (Self { done, field, value, .. }, name) = (self, &id.name);
-        let mut store = cluster.get(STORE, name).await?;
+        let mut store = cluster.store(name).await?;
         shards::require_whole(&store, id)?;
         let is_new = !self.is_in_spec(&store);
         if is_new {
@@ -78,46 +80,51 @@ impl Change {
             return output.report(&text, &object(is_done));
         };
         let (awaited, next) = (format!("{id} {done}"), id.plugin("status"));
-        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.get(STORE, name).await?))).await?;
+        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.store(name).await?))).await?;
         output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object(true))
     }
 
-    fn is_in_spec(&self, store: &Value) -> bool {
-        store.pointer(&format!("/spec/{}", self.field)).and_then(Value::as_str).unwrap_or(self.default) == self.value
+    fn is_in_spec(&self, store: &StoreObject) -> bool {
+        store.json()["spec"][self.field].as_str().unwrap_or(self.default) == self.value
     }
 
     /// Checks the condition. If it does not hold yet, returns the operator's explanation.
-    fn is_done(&self, store: &Value) -> Result<(), String> {
+    fn is_done(&self, store: &StoreObject) -> Result<(), String> {
         let (name, holds, reason) = self.condition;
-        let found = Condition::current(store, name)?;
+        let found = store.current(name)?;
         if found.holds == holds && reason.is_none_or(|reason| found.reason == reason) {
             return Ok(());
         }
         // The message of the Ready condition says what to do.
-        Err(Condition::current(store, "Ready").unwrap_or(found).summary())
+        Err(store.current(ConditionType::Ready).unwrap_or(found).summary())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
-    fn store(spec: &Value, generation: i64, condition: (&str, &str, &str)) -> Value {
+    fn store(spec: &Value, generation: i64, condition: (&str, &str, &str)) -> StoreObject {
         let (name, status, reason) = condition;
-        json!({
+        StoreObject::example(json!({
             "metadata": {"name": "orders", "generation": generation}, "spec": spec,
             "status": {"conditions": [
                 {"type": name, "status": status, "reason": reason, "message": "words", "observedGeneration": 3},
                 {"type": "Ready", "status": "False", "reason": reason, "message": "words", "observedGeneration": 3},
             ]},
-        })
+        }))
     }
 
     #[test]
     fn a_field_that_is_absent_has_its_default() {
-        assert!(RESUME.is_in_spec(&json!({"spec": {}})) && UNPAUSE.is_in_spec(&json!({})));
-        assert!(!HIBERNATE.is_in_spec(&json!({"spec": {}})));
-        assert!(PAUSE.is_in_spec(&json!({"spec": {"reconcilePolicy": "Paused"}})));
+        assert!(
+            RESUME.is_in_spec(&StoreObject::new(json!({"spec": {}})))
+                && UNPAUSE.is_in_spec(&StoreObject::new(json!({})))
+        );
+        assert!(!HIBERNATE.is_in_spec(&StoreObject::new(json!({"spec": {}}))));
+        assert!(PAUSE.is_in_spec(&StoreObject::new(json!({"spec": {"reconcilePolicy": "Paused"}}))));
     }
 
     #[test]
@@ -127,7 +134,7 @@ mod tests {
         assert!(HIBERNATE.is_done(&store(&json!({}), 4, hibernated_store)).is_err());
         let ending = ("Available", "False", "Hibernating");
         assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, ending)), Err("Hibernating: words".into()));
-        assert!(HIBERNATE.is_done(&json!({})).unwrap_err().contains("kvs-operator"));
+        assert!(HIBERNATE.is_done(&StoreObject::new(json!({}))).unwrap_err().contains("kvs-operator"));
         assert_eq!(UNPAUSE.is_done(&store(&json!({}), 3, ("Paused", "False", "Managed"))), Ok(()));
         assert_eq!(PAUSE.is_done(&store(&json!({}), 3, ("Paused", "True", "ReconcilePolicyPaused"))), Ok(()));
     }

@@ -20,14 +20,13 @@ use kube::api::ListParams;
 use kvs_protocol::config::ADMIN_PORT;
 use kvs_protocol::kubernetes::layout::{PEERS_VOLUME, SERVER_CONTAINER};
 use kvs_protocol::status::Status;
+use kvs_resources::{names, reasons};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::cluster::{ClusterError, Permission};
-use crate::connection::api_server::{
-    BACKUP, Cluster, Condition, SCHEDULE, STORE, json, member_count, name_of, selector,
-};
+use crate::connection::api_server::{Cluster, StoreObject, json, name_of};
 use crate::error::Error;
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
@@ -46,10 +45,10 @@ const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 /// A list of objects, or the reason why it could not be read.
 pub(super) type Part = Result<Vec<Value>, String>;
 
-/// A store and all objects related to it, as JSON.
+/// A store and all objects related to it.
 pub(super) struct Collected {
     pub(super) now: Timestamp,
-    pub(super) store: Value,
+    pub(super) store: StoreObject,
     pub(super) pods: Part,
     pub(super) pvcs: Part,
     /// Events about the store, its pod and its PVC.
@@ -83,23 +82,23 @@ pub(super) struct Server {
 impl Collected {
     /// Reads the store and all related objects. `limit` is the time for each of those.
     pub(super) async fn read(cluster: &Cluster, name: &str, limit: Duration) -> Result<Self, Error> {
-        Ok(Self::around(cluster, name, cluster.get(STORE, name).await?, limit).await)
+        Ok(Self::around(cluster, name, cluster.store(name).await?, limit).await)
     }
 
     /// Reads the objects that are related to `store`.
-    pub(super) async fn around(cluster: &Cluster, name: &str, store: Value, limit: Duration) -> Self {
+    pub(super) async fn around(cluster: &Cluster, name: &str, store: StoreObject, limit: Duration) -> Self {
         let client = || cluster.client.clone();
         let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
         let pods_with_servers = async {
-            let pods = part(limit, cluster.pods(&selector(&store, name))).await;
+            let pods = part(limit, cluster.pods(&store.selector())).await;
             let running = pods.iter().flatten().filter(|pod| is_running(pod));
             let servers = join_all(running.map(|pod| part(limit, Server::query(cluster, name_of(pod)))));
             let (servers, secret) =
                 tokio::join!(servers, part(limit, missing_secret(cluster, pods.as_deref().unwrap_or_default())));
             (pods, servers, secret)
         };
-        let pod_names = (0..member_count(&store)).map(|ordinal| format!("{name}-{ordinal}"));
-        let pvc_names = pod_names.clone().map(|pod| format!("data-{pod}"));
+        let pod_names = (0..store.member_count()).map(|ordinal| format!("{name}-{ordinal}"));
+        let pvc_names = pod_names.clone().map(|pod| names::claim_of_member(&pod));
         let pvcs = pvc_names.clone().map(|name| cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&name)));
         let events = [name.to_owned()].into_iter().chain(pod_names).chain(pvc_names).map(|name| {
             cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
@@ -170,14 +169,15 @@ async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<Stri
 }
 
 /// Whether a store has no archive, no complete backup and no active schedule. A further shard has those of its store.
-async fn lacks_backups(cluster: &Cluster, name: &str, store: &Value) -> Result<bool, ClusterError> {
-    if store["spec"]["archive"].is_object() || store["spec"]["shardOf"].is_object() {
+async fn lacks_backups(cluster: &Cluster, name: &str, store: &StoreObject) -> Result<bool, ClusterError> {
+    if store.spec.archive.is_some() || store.spec.shard_of.is_some() {
         return Ok(false);
     }
-    let (schedules, backups) = tokio::try_join!(cluster.all(SCHEDULE), cluster.all(BACKUP))?;
-    let active = schedules.iter().filter(|schedule| schedule["spec"]["suspend"] != true);
-    let complete = backups.iter().filter(|backup| Condition::find(backup, "Complete").is_some_and(|it| it.holds));
-    Ok(!active.chain(complete).any(|object| object["spec"]["storeRef"]["name"] == name))
+    let (schedules, backups) = tokio::try_join!(cluster.schedules(), cluster.backups())?;
+    let has_schedule = schedules.iter().any(|schedule| schedule.spec.store_ref.name == name && !schedule.spec.suspend);
+    let has_backup =
+        backups.iter().any(|backup| backup.spec.store_ref.name == name && backup.status.says(reasons::COMPLETE));
+    Ok(!has_schedule && !has_backup)
 }
 
 /// The `/status` of the server of a pod, or the reason why it could not be read.

@@ -18,6 +18,9 @@ mod unreported;
 use std::time::Duration;
 
 use futures::future::join_all;
+use kvs_protocol::names::EngineName;
+use kvs_resources::crd::ConditionType;
+use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::collect::{Collected, PART_LIMIT};
@@ -25,7 +28,7 @@ use super::finding::Finding;
 use super::shards::further;
 use super::{in_place, standby};
 use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::connection::store::secrets::NamedSecrets;
 use crate::error::Error;
 use crate::escape;
@@ -44,7 +47,8 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     let reported = reported(store, id);
     // Problems that the operator can't detect come first, because they can be the cause of the problems that the
     // operator reports.
-    let lacks_pods = store["status"]["replicas"].as_u64() < Some(member_count(store)) && !is_stopped(store);
+    let lacks_pods = store.status.replicas.and_then(|count| u64::try_from(count).ok()) < Some(store.member_count())
+        && !is_stopped(store);
     let mut faults = unreported::find(collected, id, lacks_pods);
     faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
     // The members report only the symptoms of any other fault, such as a pod that does not run.
@@ -68,12 +72,12 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
 }
 
 /// Returns the problems that the store's own status reports.
-pub(super) fn from_status(store: &Value, id: &StoreName) -> Vec<Finding> {
+pub(super) fn from_status(store: &StoreObject, id: &StoreName) -> Vec<Finding> {
     in_order(store, id, Vec::new(), reported(store, id))
 }
 
 /// Converts the conditions that report a problem to findings.
-fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
+fn reported(store: &StoreObject, id: &StoreName) -> Vec<Finding> {
     [degraded(store, id).or_else(|| restoring(store, id)), refused_spec(store, id), archive(store, id)]
         .into_iter()
         .flatten()
@@ -81,34 +85,37 @@ fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
 }
 
 /// Whether a store with several members has failed to serve, although it should.
-fn is_down(store: &Value) -> bool {
-    let has = |name, holds| Condition::find(store, name).is_some_and(|found| found.holds == holds);
-    let should_serve = !wants_hibernation(store) && standby::name(store).is_none() && !standby::is_handed_over(store);
-    member_count(store) > 1 && should_serve && has("Available", false) && has("Degraded", true)
+fn is_down(store: &StoreObject) -> bool {
+    let has = |name, holds| store.condition(name).is_some_and(|found| found.holds == holds);
+    let should_serve = !store.wants_hibernation() && standby::name(store).is_none() && !standby::is_handed_over(store);
+    store.member_count() > 1
+        && should_serve
+        && has(ConditionType::Available, false)
+        && has(ConditionType::Degraded, true)
 }
 
 /// Whether the members should not run.
-fn is_stopped(store: &Value) -> bool {
-    wants_hibernation(store) || in_place::latest(store).is_some_and(|restore| restore.stops_store())
+fn is_stopped(store: &StoreObject) -> bool {
+    store.wants_hibernation() || in_place::latest(store).is_some_and(|restore| restore.stops_store())
 }
 
-fn restoring(store: &Value, id: &StoreName) -> Option<Finding> {
+fn restoring(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let restore = in_place::latest(store).filter(|restore| restore.is_unfinished())?;
     let description = restore.plan.problem.as_deref().unwrap_or("a restore in place is running, or was interrupted");
-    Some(Finding::new("RestoringInPlace", description, restore.summary(), in_place::continuation(id)))
+    Some(Finding::new(reasons::RESTORING_IN_PLACE, description, restore.summary(), in_place::continuation(id)))
 }
 
 /// Detects an archive that does not keep up with a store that serves, or that has other data than the store.
-fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
+fn archive(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let archiving =
-        Condition::find(store, "Archiving").filter(|found| !found.holds || found.reason == "StoreReplaced")?;
-    Condition::find(store, "Available").filter(|available| available.holds || standby::is_handed_over(store))?;
+        store.condition(reasons::ARCHIVING).filter(|found| !found.holds || found.reason == reasons::STORE_REPLACED)?;
+    store.condition(ConditionType::Available).filter(|available| available.holds || standby::is_handed_over(store))?;
     let next = match archiving.reason.as_str() {
-        "StoreReplaced" | "ArchiveHalted" => id.plugin("backups"),
+        reasons::STORE_REPLACED | reasons::ARCHIVE_HALTED => id.plugin("backups"),
         // The condition Degraded has this reason too.
-        "HandedOver" => return None,
-        "TokenUnusable" => create_token(store, id),
-        _ => id.kubectl(&format!("logs deployment/{}-archiver", id.name)),
+        reasons::HANDED_OVER => return None,
+        reasons::TOKEN_UNUSABLE => create_token(store, id),
+        _ => id.kubectl(&format!("logs deployment/{}", names::archiver(&id.name))),
     };
     let evidence = format!("condition Archiving: {}", archiving.reason);
     Some(Finding::new(&archiving.reason, &archiving.message, evidence, next))
@@ -119,10 +126,10 @@ fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
 ///
 /// If a running store has no pods, or a hibernated store still has pods, `management` comes first, because it explains
 /// the other findings. Otherwise `management` comes last.
-fn in_order(store: &Value, id: &StoreName, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
+fn in_order(store: &StoreObject, id: &StoreName, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
     management.extend(paused(store, id));
     let hibernated = Vec::from_iter(hibernated(store, id));
-    let is_state_unapplied = has_pods(store) == wants_hibernation(store);
+    let is_state_unapplied = has_pods(store) == store.wants_hibernation();
     if is_state_unapplied {
         [management, faults, hibernated].concat()
     } else {
@@ -130,69 +137,71 @@ fn in_order(store: &Value, id: &StoreName, mut management: Vec<Finding>, faults:
     }
 }
 
-fn wants_hibernation(store: &Value) -> bool {
-    store["spec"]["desiredState"] == "Hibernated"
+fn has_pods(store: &StoreObject) -> bool {
+    store.status.replicas > Some(0)
 }
 
-fn has_pods(store: &Value) -> bool {
-    store["status"]["replicas"].as_i64().unwrap_or(0) > 0
-}
-
-fn hibernated(store: &Value, id: &StoreName) -> Option<Finding> {
+fn hibernated(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let description = match has_pods(store) {
         false => "the store is hibernated: no member runs, and its data is kept",
         true => "the store is being hibernated, and its members are still running",
     };
     let evidence = "spec.desiredState is Hibernated";
-    wants_hibernation(store).then(|| Finding::new("Hibernated", description, evidence, id.plugin("resume")))
+    store.wants_hibernation().then(|| Finding::new(reasons::HIBERNATED, description, evidence, id.plugin("resume")))
 }
 
-fn paused(store: &Value, id: &StoreName) -> Option<Finding> {
+fn paused(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let description = "the store is paused: the operator repairs and changes nothing";
     let evidence = "spec.reconcilePolicy is Paused";
-    (store["spec"]["reconcilePolicy"] == "Paused")
-        .then(|| Finding::new("Paused", description, evidence, id.plugin("unpause")))
+    store.is_paused().then(|| Finding::new("Paused", description, evidence, id.plugin("unpause")))
 }
 
 /// Converts the condition Degraded to a finding. The reason of the condition determines the suggested command.
-fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
-    let degraded = Condition::find(store, "Degraded").filter(|degraded| degraded.holds)?;
+fn degraded(store: &StoreObject, id: &StoreName) -> Option<Finding> {
+    let degraded = store.condition(ConditionType::Degraded).filter(|degraded| degraded.holds)?;
     let reason = degraded.reason.as_str();
     let is_about_bucket = degraded.message.contains(" for bucket ");
     let (cause, next) = match reason {
-        "LogCorrupted" => (reason, after_corruption(store, id)),
-        "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
-        "BackupDamaged" => (reason, id.kubectl("get kvsbackups")),
-        "HandedOver" => (reason, id.plugin("backups")),
-        "StandbyLate" | "StandbyFailing" => {
+        reasons::LOG_CORRUPTED => (reason, after_corruption(store, id)),
+        reasons::STORE_POISONED | reasons::SERVER_FAILED | reasons::CRASH_LOOP => {
+            (reason, id.plugin("logs --previous"))
+        }
+        reasons::BACKUP_DAMAGED => (reason, id.kubectl("get kvsbackups")),
+        reasons::HANDED_OVER => (reason, id.plugin("backups")),
+        reasons::STANDBY_LATE | reasons::STANDBY_FAILING => {
             (reason, id.kubectl(&format!("logs {}-0 --container kvs-restore", id.name)))
         }
-        "MajorityLost" => (reason, id.plugin("recover")),
-        "MemberUnreachable" | "NoLeader" | "Stalled" => (reason, id.plugin("logs")),
-        "MembersSecretMissing" => (reason, members::restart_all(store, id)),
-        "ShardDegraded" => (reason, id.plugin("doctor")),
-        "SlotsWithoutOwner" | "MoveStuck" => (reason, id.plugin("logs")),
-        "ShardsSecretMissing" => (reason, format!("{} && {}", id.plugin("hibernate"), id.plugin("resume"))),
-        "BackupHasShards" => (reason, id.kubectl_on(EDIT)),
-        "PodRefused" => (reason, id.kubectl_on("describe statefulset")),
-        "NodeLost" | "NodeSilent" | "PodNotStopping" => (reason, "kubectl get nodes".to_owned()),
-        "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
+        reasons::MAJORITY_LOST => (reason, id.plugin("recover")),
+        reasons::MEMBER_UNREACHABLE | reasons::NO_LEADER | reasons::STALLED => (reason, id.plugin("logs")),
+        reasons::MEMBERS_SECRET_MISSING => (reason, members::restart_all(store, id)),
+        reasons::SHARD_DEGRADED => (reason, id.plugin("doctor")),
+        reasons::SLOTS_WITHOUT_OWNER | reasons::MOVE_STUCK => (reason, id.plugin("logs")),
+        reasons::SHARDS_SECRET_MISSING => (reason, format!("{} && {}", id.plugin("hibernate"), id.plugin("resume"))),
+        reasons::BACKUP_HAS_SHARDS => (reason, id.kubectl_on(EDIT)),
+        reasons::POD_REFUSED => (reason, id.kubectl_on("describe statefulset")),
+        reasons::NODE_LOST | reasons::NODE_SILENT | reasons::POD_NOT_STOPPING => {
+            (reason, "kubectl get nodes".to_owned())
+        }
+        reasons::UNSCHEDULABLE => (reason, "kubectl describe nodes".to_owned()),
         // For compatibility, these causes are named differently from their condition reasons.
-        "RestoreInterrupted" | "RestoreStuck" | "RestoreAnnotationLost" => {
-            ("RestoringInPlace", in_place::continuation(id))
+        reasons::RESTORE_INTERRUPTED | reasons::RESTORE_STUCK | reasons::RESTORE_ANNOTATION_LOST => {
+            (reasons::RESTORING_IN_PLACE, in_place::continuation(id))
         }
-        "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
-        "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
-        "VolumeFull" if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
-        "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
-        "NameNotInCertificate" | "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => {
-            (reason, create_certificate(store, id))
+        reasons::IMAGE_PULL_FAILED => ("ImageMissing", id.kubectl_on(EDIT)),
+        reasons::NO_STORAGE_CLASS => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
+        reasons::VOLUME_FULL if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
+        reasons::VOLUME_FULL | reasons::WRONG_ENGINE | reasons::CONFIGURATION_REFUSED | reasons::OUT_OF_MEMORY => {
+            (reason, id.kubectl_on(EDIT))
         }
-        "TokenUnusable" => (reason, create_token(store, id)),
+        reasons::NAME_NOT_IN_CERTIFICATE
+        | reasons::CERTIFICATE_EXPIRED
+        | reasons::CERTIFICATE_UNUSABLE
+        | reasons::CERTIFICATE_MISMATCH => (reason, create_certificate(store, id)),
+        reasons::TOKEN_UNUSABLE => (reason, create_token(store, id)),
         // These reasons can refer to the Secret of a bucket, the token or the certificate. If the condition TLSReady
         // has the same reason, the problem is the certificate.
-        "SecretMissing" | "SecretKeyMissing" if is_about_bucket => (reason, id.kubectl("get secrets")),
-        "SecretMissing" | "SecretKeyMissing" => match Condition::find(store, "TLSReady") {
+        reasons::SECRET_MISSING | reasons::SECRET_KEY_MISSING if is_about_bucket => (reason, id.kubectl("get secrets")),
+        reasons::SECRET_MISSING | reasons::SECRET_KEY_MISSING => match store.condition(ConditionType::TlsReady) {
             Some(tls) if tls.reason == reason => {
                 let evidence = format!("condition TLSReady: {}", tls.summary());
                 return Some(Finding::new(reason, tls.message, evidence, create_certificate(store, id)));
@@ -207,9 +216,9 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
 /// The next command for a damaged log. A single member needs a repair. If a majority of several members is serving, the
 /// user only has to watch: the damaged member copies the data from the others when it restarts. Without a majority, the
 /// user must first find out why the other members are down.
-fn after_corruption(store: &Value, id: &StoreName) -> String {
-    let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
+fn after_corruption(store: &StoreObject, id: &StoreName) -> String {
+    let members = &store.status.members;
+    let serving = members.iter().filter(|member| member.ready && member.role.is_some()).count();
     match members.len() {
         0 | 1 => format!("{} && {}", id.plugin("hibernate"), id.plugin("repair")),
         count if serving * 2 > count => id.plugin("status"),
@@ -218,7 +227,7 @@ fn after_corruption(store: &Value, id: &StoreName) -> String {
 }
 
 /// The command that creates the Secret with the token.
-fn create_token(store: &Value, id: &StoreName) -> String {
+fn create_token(store: &StoreObject, id: &StoreName) -> String {
     match NamedSecrets::of(store).token {
         Some((name, key)) => id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt")),
         None => id.kubectl("get secrets"),
@@ -226,8 +235,8 @@ fn create_token(store: &Value, id: &StoreName) -> String {
 }
 
 /// The command that creates the Secret with the certificate, or shows why cert-manager does not create it.
-fn create_certificate(store: &Value, id: &StoreName) -> String {
-    let has_issuer = store["spec"]["tls"]["issuerRef"]["name"].as_str().is_some_and(|name| !name.is_empty());
+fn create_certificate(store: &StoreObject, id: &StoreName) -> String {
+    let has_issuer = store.spec.tls.as_ref().is_some_and(|tls| tls.issuer_ref.is_some());
     match NamedSecrets::of(store).certificate {
         Some(_) if has_issuer => id.kubectl_on("describe certificate"),
         // `create secret tls` has no option for the CA certificate, with which clients verify the server.
@@ -239,39 +248,46 @@ fn create_certificate(store: &Value, id: &StoreName) -> String {
 }
 
 /// Detects a spec that the operator rejects, can't fulfil, or accepts with a security warning.
-fn refused_spec(store: &Value, id: &StoreName) -> Option<Finding> {
+fn refused_spec(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let accepted =
-        Condition::find(store, "SpecAccepted").filter(|accepted| !accepted.holds && !accepted.message.is_empty());
-    let resized = || Condition::find(store, "StorageResized").filter(|resized| resized.reason == "GrowthRefused");
-    let warning = || Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "OpenToNetwork");
+        store.condition(ConditionType::SpecAccepted).filter(|accepted| !accepted.holds && !accepted.message.is_empty());
+    let resized =
+        || store.condition(ConditionType::StorageResized).filter(|resized| resized.reason == reasons::GROWTH_REFUSED);
+    let warning = || {
+        store
+            .condition(ConditionType::ConfigurationWarning)
+            .filter(|warning| warning.reason == reasons::OPEN_TO_NETWORK)
+    };
     let condition = accepted.or_else(resized).or_else(warning)?;
     Some(Finding::new(&condition.reason, condition.message.clone(), condition.summary(), id.kubectl_on(EDIT)))
 }
 
 /// Detects members that share a node, or a zone although the spec spreads them across zones. Otherwise a shared zone is
 /// only a warning in the status, because many clusters have fewer than three zones.
-fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
-    let needs_zones = store["spec"]["scheduling"]["topologyKey"] == "topology.kubernetes.io/zone";
-    let warning = Condition::find(store, "ConfigurationWarning")?;
+fn shared_majority(store: &StoreObject, id: &StoreName) -> Option<Finding> {
+    let needs_zones = store.spec.scheduling.topology_key == names::ZONE;
+    let warning = store.condition(ConditionType::ConfigurationWarning)?;
     let evidence = format!("condition ConfigurationWarning: {}", warning.reason);
-    (warning.reason == "MajorityOnOneNode" || warning.reason == "MajorityInOneZone" && needs_zones)
+    (warning.reason == reasons::MAJORITY_ON_ONE_NODE || warning.reason == reasons::MAJORITY_IN_ONE_ZONE && needs_zones)
         .then(|| Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
 }
 
 /// Detects volumes of another class or size than the spec asks for.
-fn other_volumes(store: &Value, id: &StoreName) -> Option<Finding> {
-    let warning = Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "VolumesDiffer")?;
+fn other_volumes(store: &StoreObject, id: &StoreName) -> Option<Finding> {
+    let warning = store
+        .condition(ConditionType::ConfigurationWarning)
+        .filter(|warning| warning.reason == reasons::VOLUMES_DIFFER)?;
     if standby::is_handed_over(store) {
         return None;
     }
-    let next = if member_count(store) < 3 { id.kubectl_on(EDIT) } else { id.plugin("replace-volumes") };
+    let next = if store.member_count() < 3 { id.kubectl_on(EDIT) } else { id.plugin("replace-volumes") };
     Some(Finding::new(&warning.reason, &warning.message, "condition ConfigurationWarning: VolumesDiffer", next))
 }
 
 /// Detects a store that is not Ready for an unknown reason.
-fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
-    let why = Condition::ready(store).err().filter(|_| !standby::keeps_up(store))?;
-    let is_changing = Condition::find(store, "Progressing").is_some_and(|progressing| progressing.holds);
+fn not_ready(store: &StoreObject, id: &StoreName) -> Option<Finding> {
+    let why = store.ready().err().filter(|_| !standby::keeps_up(store))?;
+    let is_changing = store.has(ConditionType::Progressing);
     let description = if is_changing {
         "the store is changing, and not Ready yet"
     } else {
@@ -286,7 +302,7 @@ async fn examine(
     id: &StoreName,
     limit: Duration,
 ) -> Result<(Collected, Vec<Finding>, Option<String>), Error> {
-    let store = cluster.get(STORE, &id.name).await?;
+    let store = cluster.store(&id.name).await?;
     let others = if is_stopped(&store) { Vec::new() } else { further(&store, id) };
     let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name, limit)));
     let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store, limit), read);
@@ -331,7 +347,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
 
 /// Advice that is not a finding, and so changes neither the verdict nor the exit code.
 fn hint(collected: &Collected) -> Option<String> {
-    let advice = match collected.store["spec"]["engine"] == "sled" {
+    let advice = match collected.store.spec.engine == EngineName::Sled {
         true => "the engine sled supports neither, so run kvs-client export regularly",
         false => "set spec.archive, or create a KvsBackupSchedule",
     };
@@ -352,7 +368,7 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
     }
-    let archiving = Condition::find(&collected.store, "Archiving").filter(|archiving| archiving.holds);
+    let archiving = collected.store.condition(reasons::ARCHIVING).filter(|archiving| archiving.holds);
     lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));
     lines.extend(hint(collected).map(|hint| format!("hint: {hint}")));
     lines.extend(standby::line(&collected.store));

@@ -9,7 +9,7 @@ use kvs_objects::archive::time::Zone;
 use kvs_objects::origin::Origin;
 use serde_json::{Value, json};
 
-use super::backups::{self, Listed, Reader};
+use super::backups::{Listed, Reader};
 use super::scratch::{self, Scratch};
 use super::target::Target;
 use super::{collect, shards, source};
@@ -24,12 +24,14 @@ use crate::output::{Output, print_info};
 /// Runs the drill.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, output: Output) -> Result<(), Error> {
     let limit = Duration::from_secs(flags.wait);
-    let store = backups::store_if_any(cluster, Some(&id.name)).await?;
+    let store = cluster.store_if_any(&id.name).await?;
     shards::require_whole(&store, id)?;
     let reader = Reader { cluster, store: &store, image: flags.image.as_deref(), limit };
     let (backup, source, bootstrap) = choose(&reader, id, flags).await?;
     let mut spec = scratch::spec(&store, bootstrap, backup.shard_count());
-    if store.is_null() {
+    if let Some(size) = &flags.size {
+        spec["storage"]["size"] = size.as_str().into();
+    } else if !store.exists() {
         spec["storage"]["size"] = format!("{}Gi", (backup.bytes >> 30) * 2 + 2).into();
     }
     if let Some(image) = reader.image {
@@ -37,7 +39,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     }
     let (scratch, began) = (Scratch::new(cluster, id, "drill", backup.shard_count().unwrap_or(1)), Instant::now());
     let verify = async { Ok((verify(cluster, &scratch, &source, limit).await?, began.elapsed().as_secs())) };
-    let ((keys, seconds), deleted) = scratch.run(spec, None, &DeferredSignals::begin(), verify).await?;
+    let ((keys, seconds), deleted) = scratch.run(&store, spec, None, &DeferredSignals::begin(), verify).await?;
     let Listed { completed, bytes, .. } = &backup;
     let served = match (keys, scratch.stores().len()) {
         (None, 1) => "its server started".to_owned(),
@@ -102,6 +104,7 @@ async fn verify(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::api_server::StoreObject;
 
     #[test]
     fn a_drill_takes_the_backup_of_its_own_store() {
@@ -109,8 +112,14 @@ mod tests {
             let backup = |(path, store)| json!({"path": path, "completed": "", "bytes": 1, "store": store});
             let listed = [("orders/own", "prod/orders"), ("orders/later", "staging/orders")].map(backup);
             let id = StoreName { namespace: namespace.into(), name: "orders".into() };
-            Listed::newest(serde_json::from_value(json!(listed)).unwrap(), "orders", &Value::Null, &id, from_store)
-                .map(|it| it.path)
+            Listed::newest(
+                serde_json::from_value(json!(listed)).unwrap(),
+                "orders",
+                &StoreObject::missing("orders"),
+                &id,
+                from_store,
+            )
+            .map(|it| it.path)
         };
         assert_eq!(chosen("prod", None).unwrap(), "orders/own");
         assert!(chosen("test", None).unwrap_err().unwrap().contains("prod/orders and staging/orders"));

@@ -5,14 +5,16 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use kvs_resources::crd::ConditionType;
+use kvs_resources::reasons;
+use serde_json::json;
 
 use super::backups::{Reader, name_on_volumes, objects};
 use super::target::Target;
 use super::{source, standby};
 use crate::arguments::KubectlHandOverFlags;
 use crate::cluster::{ClusterError, NOT_CONFIRMED, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE};
+use crate::connection::api_server::Cluster;
 use crate::connection::session::Session;
 use crate::error::Error;
 use crate::output::{Output, print_info};
@@ -26,12 +28,12 @@ pub(super) async fn planned(
     flags: &KubectlHandOverFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let (store, to) = (cluster.get(STORE, &id.name).await?, flags.to);
+    let (store, to) = (cluster.store(&id.name).await?, flags.to);
     let obstacle = if standby::name(&store).is_some() {
         "is a standby; run this command in the cluster of the running store, or add --force if that store is lost"
-    } else if store["spec"]["bootstrap"]["standby"] == json!(to) {
+    } else if standby::given_name(&store) == Some(&to.to_string()) {
         "has the name in --to itself, and has taken over already"
-    } else if !store["spec"]["shards"].is_null() || !store["spec"]["shardOf"].is_null() {
+    } else if store.spec.has_shards() {
         "has shards, which can't be handed over"
     } else if !Target::of_archive(&store).is_some_and(|target| target.is_bucket()) {
         "has no archive in a bucket; set spec.archive.target.objectStorage"
@@ -50,24 +52,26 @@ pub(super) async fn forced(
     flags: &KubectlHandOverFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let (store, to, limit) = (cluster.get(STORE, &id.name).await?, flags.to, Duration::from_secs(flags.wait));
-    if store["spec"]["bootstrap"]["standby"] != json!(to) {
+    let (store, to, limit) = (cluster.store(&id.name).await?, flags.to, Duration::from_secs(flags.wait));
+    if standby::given_name(&store) != Some(&to.to_string()) {
         return Err(refusal(id, &format!("is not the standby {to}; use --force in the cluster of that standby")));
     }
     if standby::name(&store).is_some() {
         end_archive(&Reader { cluster, store: &store, image: None, limit }, id, flags, output).await?;
     }
     let poll = async || {
-        let store = cluster.get(STORE, &id.name).await?;
-        if let Some(found) = Condition::find(&store, "Degraded").filter(|found| found.reason == "HandedOver") {
+        let store = cluster.store(&id.name).await?;
+        if let Some(found) =
+            store.condition(ConditionType::Degraded).filter(|found| found.reason == reasons::HANDED_OVER)
+        {
             return Err(refusal(id, &format!("is no longer a standby: {}", found.message)));
         }
         Ok(match standby::name(&store) {
-            Some(_) => Err(Condition::find(&store, "Following").map(|found| found.summary()).unwrap_or_default()),
-            None => Condition::ready(&store).map(|_| store["status"]["restored"]["point"].clone()),
+            Some(_) => Err(store.condition(reasons::FOLLOWING).map(|found| found.summary()).unwrap_or_default()),
+            None => store.ready().map(|_| store.status.restored.and_then(|restored| restored.point)),
         })
     };
-    let point: Value = cluster.wait_for(&format!("{id} has taken over"), limit, &id.plugin("doctor"), poll).await?;
+    let point = cluster.wait_for(&format!("{id} has taken over"), limit, &id.plugin("doctor"), poll).await?;
     let text = format!("{id} has taken over as {to}, and is Ready; move the applications to it");
     output.report(&text, &json!({"store": id.to_string(), "to": to, "point": point}))
 }
@@ -79,11 +83,12 @@ async fn end_archive(
     flags: &KubectlHandOverFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let (bootstrap, to) = (&reader.store["spec"]["bootstrap"], flags.to);
-    let target = Target::of_spec(bootstrap).or_in(&id.name);
+    let to = flags.to;
+    let target = Target::of_spec(&reader.store.json()["spec"]["bootstrap"]).or_in(&id.name);
+    let from_store = reader.store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_ref());
     let run = async |timeline: Option<String>| {
         let mut words = vec![format!("--to={to}"), format!("--own-store={}", name_on_volumes(reader.store, id))];
-        words.extend(bootstrap["fromStore"].as_str().map(|store| format!("--from-store={store}")));
+        words.extend(from_store.map(|store| format!("--from-store={store}")));
         words.extend(timeline.into_iter().chain(["--output=json".to_owned()]));
         let cut =
             objects::<Cut>(&reader.run(&["/kvs-client", "hand-over", "--force"], &target, &words).await?, "handOver")
@@ -92,7 +97,7 @@ async fn end_archive(
     };
     let cut = run(None).await?;
     // If another user was faster, the newest timeline may be that of this store.
-    if cut.is_done || standby::name(&reader.cluster.get(STORE, &id.name).await?).is_none() {
+    if cut.is_done || standby::name(&reader.cluster.store(&id.name).await?).is_none() {
         return Ok(());
     }
     print_info(&cut.describe(to));

@@ -28,7 +28,7 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<(), Error> {
     let (times, zone) = (time::range(flags.since, flags.until).map_err(Error::Usage)?, Zone::local());
-    let store = &backups::store_if_any(cluster, Some(&id.name)).await?;
+    let store = &cluster.store_if_any(&id.name).await?;
     shards::require_whole(store, id)?;
     let target = Target::find_archive_for("a history", store, &id.name, &flags.target)?;
     if Target::of_archive(store).as_ref() == Some(&target) {

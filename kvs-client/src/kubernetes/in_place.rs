@@ -17,12 +17,14 @@ mod record;
 
 use kvs_objects::archive::time;
 use kvs_protocol::kubernetes::in_place::{Plan, State, Step};
-use serde_json::{Value, json};
+use kvs_resources::crd::ConditionType;
+use kvs_resources::{names, reasons};
+use serde_json::json;
 
 use super::{nodes, shards, source};
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, NOT_CONFIRMED, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, name_of, selector};
+use crate::connection::api_server::{Cluster, StoreObject, name_of};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output, print_info};
@@ -32,7 +34,7 @@ pub(super) use record::latest;
 
 /// Prints the plan and, if the user agrees, carries it out.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
-    let store = cluster.get(STORE, &id.name).await?;
+    let store = cluster.store(&id.name).await?;
     shards::require_whole(&store, id)?;
     let (plan, lines) = plan::find(cluster, id, &store, flags).await?;
     let object = |plan: &Plan, is_done: bool| json!({"store": id.to_string(), "plan": plan, "done": is_done});
@@ -60,11 +62,11 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
         jobs::delete(cluster, &store, &earlier).await?;
     }
     let result = Run { cluster, id, flags, plan_id: &plan.id }.finish().await;
-    if result.is_err() && !cluster.get(STORE, &id.name).await.is_ok_and(|store| record::unfinished(&store).is_none()) {
+    if result.is_err() && !cluster.store(&id.name).await.is_ok_and(|store| record::unfinished(&store).is_none()) {
         print_info(&format!("the restore is not finished; `{}` continues it", continuation(id)));
     }
     let plan = result?;
-    let state = if record::is_hibernated(&store) { "is still hibernated, and has" } else { "is ready with" };
+    let state = if store.wants_hibernation() { "is still hibernated, and has" } else { "is ready with" };
     let text = format!("{id} {state} {}{}", plan.description, plan::undo_advice(&plan));
     output.report(&escape::line(&text), &object(&plan, true))
 }
@@ -96,7 +98,7 @@ impl Run<'_> {
         };
         let is_ready = async || {
             let (store, plan) = self.read().await?;
-            let started = if record::is_hibernated(&store) { Ok(()) } else { Condition::ready(&store).map(drop) };
+            let started = if store.wants_hibernation() { Ok(()) } else { store.ready().map(drop) };
             Ok(record::confirmed(&store, &plan).and(started))
         };
         let limit = self.flags.wait.limit_of_a_step();
@@ -105,8 +107,8 @@ impl Run<'_> {
     }
 
     /// Reads the store and the recorded plan. Fails if the restore was cancelled or replaced.
-    async fn read(self) -> Result<(Value, Plan), Error> {
-        let (id, store) = (self.id, self.cluster.get(STORE, &self.id.name).await?);
+    async fn read(self) -> Result<(StoreObject, Plan), Error> {
+        let (id, store) = (self.id, self.cluster.store(&self.id.name).await?);
         let cause = match latest(&store) {
             Some(other) if other.plan.id != self.plan_id && other.is_unfinished() => {
                 format!("another restore of {id} has replaced this one")
@@ -121,7 +123,7 @@ impl Run<'_> {
     }
 
     /// Runs one step, and records its result. If it fails before any data was replaced, the store starts again.
-    async fn step(self, store: &Value, plan: &Plan) -> Result<(), Error> {
+    async fn step(self, store: &StoreObject, plan: &Plan) -> Result<(), Error> {
         let Self { cluster, id, .. } = self;
         let ending = match self.wait_until_stopped(plan).await {
             Ok(true) => jobs::run(cluster, id, store, plan).await?,
@@ -140,7 +142,7 @@ impl Run<'_> {
         }
         let cancellation = next.problem.as_ref().filter(|_| plan.can_cancel());
         let is_recorded = record::replace(cluster, id, Some(plan), cancellation.is_none().then_some(&next)).await?;
-        let current = record::unfinished(&cluster.get(STORE, &id.name).await?);
+        let current = record::unfinished(&cluster.store(&id.name).await?);
         if !current.is_some_and(|it| it.id == plan.id && it.step == plan.step && it.problem.is_none()) {
             jobs::delete(cluster, store, plan).await?;
         }
@@ -155,16 +157,16 @@ impl Run<'_> {
     async fn wait_until_stopped(self, plan: &Plan) -> Result<bool, Error> {
         let Self { cluster, id, .. } = self;
         let poll = async || {
-            let store = cluster.get(STORE, &id.name).await?;
+            let store = cluster.store(&id.name).await?;
             if record::unfinished(&store).as_ref() != Some(plan) {
                 return Ok(Ok(false));
             }
-            if Condition::find(&store, "Progressing").is_none_or(|found| found.reason != "RestoringInPlace") {
+            if !store.has_reason(ConditionType::Progressing, reasons::RESTORING_IN_PLACE) {
                 let state = "the operator has not stopped the store yet (is it running, and as new as this program?)";
                 return Ok(Err(state.to_owned()));
             }
             for (_, name) in shards::all(&store) {
-                if let Some(pod) = cluster.pods(&selector(&Value::Null, &name)).await?.first() {
+                if let Some(pod) = cluster.pods(&names::selector(&name)).await?.first() {
                     let Some(cause) = nodes::silence(cluster, pod).await else {
                         return Ok(Err("the members are stopping".to_owned()));
                     };

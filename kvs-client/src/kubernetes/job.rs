@@ -1,31 +1,44 @@
 //! `Job`: builds, creates and watches the Jobs of `kubectl kvs`, which run one program of the server's image.
 //!
-//! Invariants: a pod satisfies the Pod Security Standard `restricted`, and has no token for the Kubernetes API. It has
-//! the store's resources and common labels, so that quotas and policies admit it. A Job counts as ended when its own
-//! container has exited, even if a sidecar keeps running.
+//! Invariants: every pod comes from [`JobPod`], so that the quotas and policies that admit the operator's pods admit it
+//! too. A Job counts as ended when its own container has exited, even if a sidecar keeps running.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::Resource as _;
 use kube::api::{DeleteParams, ListParams, PostParams};
-use kvs_protocol::kubernetes::layout::{DATA_MOUNT, TERMINATION_LOG, USER_ID};
 use kvs_protocol::termination::TerminationMessage;
+use kvs_resources::crd::{KvsStoreSpec, Resources, UserIds};
+use kvs_resources::names;
+use kvs_resources::pods::{JobPod, Size};
 use serde_json::{Value, json};
 
 use super::nodes;
 use crate::cluster::{ClusterError, Permission};
-use crate::connection::api_server::{Cluster, name_of};
+use crate::connection::api_server::{Cluster, StoreObject, name_of};
 
 /// The time for which a finished Job is kept, in seconds, so that its log can be read.
-const KEPT_SECONDS: i64 = 3_600;
+const KEPT_SECONDS: i32 = 3_600;
 /// The reasons for a waiting container that need a user's action.
 const BLOCKING_REASONS: [&str; 4] =
     ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
 const POD_DELETED: &str = "its pod was deleted";
-const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
+pub(super) const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
 const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 const DELETE_JOB: Permission = Permission::namespaced("delete", "jobs", "batch");
+
+/// The settings of a Job that belongs to no store. It runs as the user that the platform assigns, or else as the user
+/// of the image. It has limits, because a quota may require them.
+static WITHOUT_STORE: LazyLock<KvsStoreSpec> = LazyLock::new(|| {
+    let limits = [("cpu", "100m"), ("memory", "128Mi")].map(|(name, amount)| (name.into(), Quantity(amount.into())));
+    let resources = Some(Resources { requests: None, limits: Some(limits.into()) });
+    KvsStoreSpec { user_ids: Some(UserIds::Platform), resources, ..KvsStoreSpec::default() }
+});
 
 /// The state of a Job. The `String` in a variant describes the state to the user.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,69 +58,53 @@ pub(super) enum State {
     },
 }
 
-/// Builds a Job whose container is named `component`. `store` is null if the Job belongs to no store.
-///
+/// Describes a pod whose container is named `component`. `store` may be missing.
+pub(super) fn pod<'a>(
+    store: &'a StoreObject,
+    component: &str,
+    image: &str,
+    command: &[&str],
+    size: Size,
+) -> JobPod<'a> {
+    let spec = if store.exists() { &store.spec } else { &WITHOUT_STORE };
+    let command = command.iter().map(|word| (*word).to_owned()).collect();
+    JobPod::new(spec, component, image, command, size).with_labels(labels(store, component))
+}
+
+/// Builds the Job of a [`pod`]. Its name begins with `prefix`.
+pub(super) fn manifest(store: &StoreObject, prefix: &str, pod: JobPod<'_>) -> batch::Job {
+    let spec = batch::JobSpec {
+        // A retry would fail for the same reason.
+        backoff_limit: Some(0),
+        ttl_seconds_after_finished: Some(KEPT_SECONDS),
+        template: pod.build(),
+        ..batch::JobSpec::default()
+    };
+    let mut job = batch::Job { metadata: store.user_metadata(), spec: Some(spec), status: None };
+    let own_labels = labels(store, container_of(&job));
+    job.metadata.labels.get_or_insert_default().extend(own_labels);
+    job.metadata.generate_name = Some(prefix.to_owned());
+    job
+}
+
 /// The labels differ from those of the store's members, so that no Service or PodDisruptionBudget selects the pod. The
 /// label `app.kubernetes.io/instance` is omitted, because Argo CD would otherwise prune the Job.
-pub(super) fn manifest(store: &Value, prefix: &str, component: &str, image: &Value, command: &[&str]) -> Value {
-    let (spec, scheduling) = (&store["spec"], &store["spec"]["scheduling"]);
-    let (mut labels, annotations) = (spec["commonMetadata"]["labels"].clone(), &spec["commonMetadata"]["annotations"]);
-    labels["app.kubernetes.io/name"] = format!("kvs-{component}").into();
-    labels["app.kubernetes.io/component"] = component.into();
-    labels["app.kubernetes.io/part-of"] = "aryavarth-kvs".into();
-    labels["app.kubernetes.io/managed-by"] = "kubectl-kvs".into();
-    if !store.is_null() {
-        labels["kvs.aryavarth.io/store"] = name_of(store).into();
+fn labels(store: &StoreObject, component: &str) -> BTreeMap<String, String> {
+    let mut labels = BTreeMap::from([
+        ("app.kubernetes.io/name".to_owned(), format!("kvs-{component}")),
+        ("app.kubernetes.io/component".to_owned(), component.to_owned()),
+        ("app.kubernetes.io/part-of".to_owned(), "aryavarth-kvs".to_owned()),
+        (names::MANAGED_BY.to_owned(), "kubectl-kvs".to_owned()),
+    ]);
+    if store.exists() {
+        labels.insert(names::STORE.to_owned(), store.name().to_owned());
     }
-    // Without ids, the pod runs as the user that the platform assigns, or else as the user of the image.
-    let id = (!store.is_null() && spec["userIds"] != "Platform").then_some(USER_ID);
-    let pod = json!({
-        "automountServiceAccountToken": false,
-        "enableServiceLinks": false,
-        "restartPolicy": "Never",
-        "imagePullSecrets": spec["imagePullSecrets"],
-        "nodeSelector": scheduling["nodeSelector"],
-        "tolerations": scheduling["tolerations"],
-        "priorityClassName": scheduling["priorityClassName"],
-        "securityContext": {
-            "runAsNonRoot": true, "runAsUser": id, "runAsGroup": id, "fsGroup": id,
-            "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
-        },
-        "containers": [{
-            "name": component, "image": image, "imagePullPolicy": "IfNotPresent", "resources": resources(spec),
-            "command": command, "terminationMessagePath": TERMINATION_LOG,
-            "securityContext": {
-                "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
-                "capabilities": {"drop": ["ALL"]},
-            },
-        }],
-    });
-    json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": {"generateName": prefix, "labels": labels, "annotations": annotations},
-        "spec": {
-            // A retry would fail for the same reason.
-            "backoffLimit": 0, "ttlSecondsAfterFinished": KEPT_SECONDS,
-            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
-        },
-    })
+    labels
 }
 
-/// Appends to a list, which may be missing.
-pub(super) fn append(list: &mut Value, item: Value) {
-    *list = list.as_array().into_iter().flatten().cloned().chain([item]).collect();
-}
-
-/// Mounts the volume of a member in a Job's pod, which then runs where the member can, and as the same user.
-pub(super) fn mount_data(pod: &mut Value, store: &Value, member: &str) {
-    pod["affinity"] = store["spec"]["scheduling"]["affinity"].clone();
-    let overrides = store["spec"]["podTemplate"]["spec"]["securityContext"].as_object();
-    overrides.into_iter().flatten().for_each(|(name, value)| pod["securityContext"][name] = value.clone());
-    append(
-        &mut pod["volumes"],
-        json!({"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{member}")}}),
-    );
-    append(&mut pod["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": DATA_MOUNT}));
+fn container_of(job: &batch::Job) -> &str {
+    let pod = job.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
+    pod.and_then(|pod| pod.containers.first()).map_or("", |container| &container.name)
 }
 
 /// The cause in the termination message of `kvs-server`. The user can't follow advice about its flags.
@@ -116,18 +113,6 @@ pub(super) fn server_failure(message: &str) -> String {
         TerminationMessage::parse(message).map_or_else(|| "it left no message".to_owned(), |message| message.text);
     let clauses = cause.split("; ").enumerate().filter(|(index, clause)| *index == 0 || !clause.contains("--"));
     clauses.map(|(_, clause)| clause).collect::<Vec<_>>().join("; ")
-}
-
-/// The store's resources. A spec may have an amount as a number, but the Rust type of a pod needs a string.
-fn resources(spec: &Value) -> Value {
-    let mut resources = spec["resources"].clone();
-    let kinds = resources.as_object_mut().into_iter().flat_map(|kinds| kinds.values_mut());
-    for amount in kinds.filter_map(Value::as_object_mut).flat_map(|amounts| amounts.values_mut()) {
-        if amount.is_number() {
-            *amount = amount.to_string().into();
-        }
-    }
-    resources
 }
 
 /// A Job that exists in the cluster.
@@ -141,11 +126,9 @@ pub(super) struct Job<'a> {
 
 impl<'a> Job<'a> {
     /// Creates the Job of a [`manifest`].
-    pub(super) async fn create(cluster: &'a Cluster, manifest: Value) -> Result<Self, ClusterError> {
-        let container = manifest["spec"]["template"]["spec"]["containers"][0]["name"].as_str();
-        let container = container.unwrap_or_default().to_owned();
-        let job: batch::Job = serde_json::from_value(manifest).expect("the fields of a Job");
-        let created = cluster.call(CREATE_JOB, cluster.api().create(&PostParams::default(), &job)).await?;
+    pub(super) async fn create(cluster: &'a Cluster, manifest: &batch::Job) -> Result<Self, ClusterError> {
+        let container = container_of(manifest).to_owned();
+        let created = cluster.call(CREATE_JOB, cluster.api().create(&PostParams::default(), manifest)).await?;
         Ok(Self {
             cluster,
             as_owner: created.owner_ref(&()),
@@ -155,9 +138,8 @@ impl<'a> Job<'a> {
     }
 
     /// Like [`create`](Self::create), for a manifest with a name. A Job with that name is taken as it is.
-    pub(super) async fn create_once(cluster: &'a Cluster, manifest: Value) -> Result<Self, ClusterError> {
-        let container = manifest["spec"]["template"]["spec"]["containers"][0]["name"].as_str().unwrap_or_default();
-        let job = Self::named(cluster, name_of(&manifest).to_owned(), container);
+    pub(super) async fn create_once(cluster: &'a Cluster, manifest: &batch::Job) -> Result<Self, ClusterError> {
+        let job = Self::named(cluster, manifest.metadata.name.clone().unwrap_or_default(), container_of(manifest));
         let Err(error) = Self::create(cluster, manifest).await else { return Ok(job) };
         let found = cluster.call(GET_JOB, cluster.api::<batch::Job>().get_opt(&job.name)).await?;
         found.map(|_| job).ok_or(error)
@@ -277,12 +259,11 @@ mod tests {
     }
 
     #[test]
-    fn a_job_has_the_stores_labels_resources_and_user_ids() {
-        let store = json!({"metadata": {"name": "orders"}, "spec": {
+    fn a_job_has_the_stores_labels_and_user_ids() {
+        let store = StoreObject::new(json!({"metadata": {"name": "orders"}, "spec": {
             "userIds": "Platform", "resources": {"limits": {"cpu": 0.5}}, "commonMetadata": {"labels": {"team": "shop"}},
-        }});
-        let job = manifest(&store, "orders-", "backups", &"image".into(), &[]);
-        let job = json!(serde_json::from_value::<batch::Job>(job).unwrap());
+        }}));
+        let job = json!(manifest(&store, "orders-", pod(&store, "repair", "image", &[], Size::Member)));
         let template = &job["spec"]["template"];
         assert!([&job, template].iter().all(|object| object["metadata"]["labels"]["team"] == "shop"), "{job}");
         assert_eq!(template["spec"]["containers"][0]["resources"], json!({"limits": {"cpu": "0.5"}}));

@@ -7,12 +7,12 @@ use std::io::IsTerminal as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kvs_protocol::kubernetes::layout::SERVER_CONTAINER;
-use serde_json::Value;
+use kvs_resources::names;
 
 use super::shards;
 use crate::arguments::LogsFlags;
 use crate::cluster::{ClusterError, Permission, StoreName};
-use crate::connection::api_server::{Cluster, STORE, name_of, selector};
+use crate::connection::api_server::{Cluster, name_of};
 use crate::error::Error;
 use crate::{escape, output};
 
@@ -22,10 +22,10 @@ const MAX_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Prints the logs.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &LogsFlags) -> Result<(), Error> {
-    let store = cluster.get(STORE, &id.name).await?;
-    let mut pods = cluster.pods(&selector(&store, &id.name)).await?;
+    let store = cluster.store(&id.name).await?;
+    let mut pods = cluster.pods(&store.selector()).await?;
     for shard in shards::further(&store, id) {
-        pods.extend(cluster.pods(&selector(&Value::Null, &shard.name)).await?);
+        pods.extend(cluster.pods(&names::selector(&shard.name)).await?);
     }
     if pods.is_empty() {
         let cause = format!("{id} has no pod, so there is no log; `{}` shows the cause", id.plugin("doctor"));

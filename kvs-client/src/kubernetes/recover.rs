@@ -12,14 +12,15 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{AttachParams, DeleteParams};
 use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, SERVER_CONTAINER};
 use kvs_protocol::status::Status;
+use kvs_resources::names;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
 use super::collect::server_status;
-use super::group::{Group, Member};
+use super::group::{Group, view_of};
 use super::shards;
 use crate::cluster::{ClusterError, Permission, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
+use crate::connection::api_server::Cluster;
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
@@ -73,7 +74,7 @@ pub(super) async fn run(
         (None, None) => format!("{survivor} is starting the new group"),
         (None, Some(limit)) => {
             let done = format!("{id} is ready with the data of {survivor}");
-            let is_ready = async || Ok(Condition::ready(&cluster.get(STORE, &id.name).await?));
+            let is_ready = async || Ok(cluster.store(&id.name).await?.ready());
             cluster.wait_for(&done, limit, &id.plugin("status"), is_ready).await?;
             done
         }
@@ -104,9 +105,9 @@ async fn leave_group(cluster: &Cluster, pod: &str) -> Result<(), ClusterError> {
 
 impl Survey {
     async fn take(cluster: &Cluster, id: &StoreName) -> Result<Self, Error> {
-        let store = cluster.get(STORE, &id.name).await?;
+        let store = cluster.store(&id.name).await?;
         shards::note_first_only(&store, id);
-        let pods = (0..member_count(&store)).map(|ordinal| format!("{}-{ordinal}", id.name));
+        let pods = (0..store.member_count()).map(|ordinal| format!("{}-{ordinal}", id.name));
         let mut survey = Self::default();
         for (status, pod) in join_all(pods.map(async |pod| (server_status(cluster, &pod).await, pod))).await {
             survey.add(pod, status);
@@ -116,8 +117,8 @@ impl Survey {
 
     fn add(&mut self, pod: String, status: Result<Status, String>) {
         let no_view = || "its server runs alone, or is still opening its data".to_owned();
-        match status.and_then(|status| Member::of(&pod, &status).ok_or_else(no_view)) {
-            Ok(member) => self.group.0.push(member),
+        match status.and_then(|status| view_of(&status).ok_or_else(no_view)) {
+            Ok(view) => drop(self.group.0.insert(pod, view)),
             Err(why) => self.unreachable.push((pod, why)),
         }
     }
@@ -125,31 +126,31 @@ impl Survey {
     /// The pod to start the new group from, or the reason why the store must not be recovered.
     fn survivor(&self, id: &StoreName) -> Result<&str, String> {
         let doctor = format!("`{}` shows what else is wrong", id.plugin("doctor"));
-        if let Some(to) = self.group.0.iter().find_map(|member| member.view.sealed_for) {
+        if let Some(to) = self.group.0.values().find_map(|view| view.sealed_for) {
             return Err(format!("{id} was handed over to {to}, and a new group would accept writes beside that store"));
         }
-        if let Some(leader) = self.group.leader() {
+        if let Some(leader) = self.group.views().leader() {
             return Err(format!("{id} has the leader {leader}, and needs no recovery; {doctor}"));
         }
-        if let Some(Member { pod, .. }) = self.group.founder() {
+        if let Some(pod) = self.group.views().founder() {
             let next = self.next(id, pod).unwrap_or_else(|| id.plugin("status"));
             return Err(format!("{pod} already waits to start a new group with its data; next: {next}"));
         }
-        if self.group.has_majority() {
+        if self.group.views().has_majority() {
             return Err(format!(
                 "a majority of the members of {id} still has its data, so a recovery does not help; {doctor}"
             ));
         }
-        let newest = self.group.newest().map(|member| member.pod.as_str());
+        let newest = self.group.views().newest().map(|(pod, _)| pod);
         newest.ok_or_else(|| format!("no member of {id} that responds has the data of a group; {doctor}"))
     }
 
     /// One line for each member.
     fn lines(&self) -> Vec<String> {
-        let responding = self.group.0.iter().map(|member| match member.view.last_entry {
-            Some((term, index)) => format!("{}  last entry: term {term}, index {index}", member.pod),
-            None if member.has_group() => format!("{}  last entry: not reported, but it has data", member.pod),
-            None => format!("{}  last entry: none", member.pod),
+        let responding = self.group.0.iter().map(|(pod, view)| match view.last_entry {
+            Some((term, index)) => format!("{pod}  last entry: term {term}, index {index}"),
+            None if view.has_group() => format!("{pod}  last entry: not reported, but it has data"),
+            None => format!("{pod}  last entry: none"),
         });
         let unreachable = self.unreachable.iter().map(|(pod, why)| format!("{pod}  not reachable: {why}"));
         let mut lines: Vec<String> = responding.chain(unreachable).collect();
@@ -170,9 +171,10 @@ impl Survey {
 
     /// The command that empties the other members that have data, or may have some; `None` if all are empty.
     fn next(&self, id: &StoreName, survivor: &str) -> Option<String> {
-        let with_data = self.group.0.iter().filter(|member| member.has_group()).map(|member| &member.pod);
+        let with_data = self.group.0.iter().filter(|(_, view)| view.has_group()).map(|(pod, _)| pod);
         let pods = with_data.chain(self.unreachable.iter().map(|(pod, _)| pod)).filter(|pod| *pod != survivor);
-        let (pods, pvcs): (Vec<&str>, Vec<String>) = pods.map(|pod| (pod.as_str(), format!("data-{pod}"))).unzip();
+        let (pods, pvcs): (Vec<&str>, Vec<String>) =
+            pods.map(|pod| (pod.as_str(), names::claim_of_member(pod))).unzip();
         let delete = |what: String| id.kubectl(&format!("delete {what} --wait=false"));
         (!pods.is_empty()).then(|| {
             format!("{} && {}", delete(format!("pvc {}", pvcs.join(" "))), delete(format!("pod {}", pods.join(" "))))
@@ -180,8 +182,7 @@ impl Survey {
     }
 
     fn object(&self, id: &StoreName, survivor: Option<&str>, has_changed: bool) -> Value {
-        let members =
-            self.group.0.iter().map(|member| json!({"name": member.pod, "lastEntry": member.view.last_entry}));
+        let members = self.group.0.iter().map(|(pod, view)| json!({"name": pod, "lastEntry": view.last_entry}));
         let unreachable = self.unreachable.iter().map(|(pod, why)| json!({"name": pod, "why": why}));
         json!({
             "store": id.to_string(), "members": members.collect::<Value>(), "unreachable": unreachable.collect::<Value>(),

@@ -8,14 +8,18 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::batch::v1 as batch;
 use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, TERMINATION_LOG};
+use kvs_resources::crd::ConditionType;
+use kvs_resources::pods::Size;
+use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::job::{self, Job, State};
 use super::shards;
 use crate::arguments::RepairFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, selector};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
@@ -32,9 +36,9 @@ enum Step {
 /// Runs the first Job and prints its report. If the user passed `--yes`, also runs the second Job.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, output: Output) -> Result<(), Error> {
     let (name, place) = (&id.name, id.to_string());
-    let store = cluster.get(STORE, name).await?;
+    let store = cluster.store(name).await?;
     shards::note_first_only(&store, id);
-    let pods = cluster.pods(&selector(&store, name)).await?.len();
+    let pods = cluster.pods(&store.selector()).await?.len();
     if let Some(cause) = precondition_error(&store, pods, id) {
         return Err(ClusterError::WrongState(cause).into());
     }
@@ -63,16 +67,17 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, 
 }
 
 /// Checks whether the store can be repaired now. If not, returns a message with the reason and the next step.
-fn precondition_error(store: &Value, pods: usize, id: &StoreName) -> Option<String> {
-    let is_hibernated = Condition::find(store, "Available")
-        .is_some_and(|available| available.is_current && available.reason == "Hibernated");
-    if store["spec"]["desiredState"] != "Hibernated" || !is_hibernated || pods > 0 {
+fn precondition_error(store: &StoreObject, pods: usize, id: &StoreName) -> Option<String> {
+    let is_hibernated = store
+        .condition(ConditionType::Available)
+        .is_some_and(|available| available.is_current && available.reason == reasons::HIBERNATED);
+    if !store.wants_hibernation() || !is_hibernated || pods > 0 {
         return Some(format!(
             "{id} is not hibernated, and a running store can't be repaired; first `{}`",
             id.plugin("hibernate")
         ));
     }
-    let members = store["status"]["members"].as_array().map_or(0, Vec::len);
+    let members = store.status.members.len();
     (members > 1).then(|| {
         format!(
             "{id} has {members} members; this command repairs only stores with one member. Resume the store: `{}` shows how \
@@ -82,24 +87,23 @@ fn precondition_error(store: &Value, pods: usize, id: &StoreName) -> Option<Stri
 }
 
 /// The Job of a step.
-fn job(store: &Value, name: &str, step: Step) -> Value {
+fn job(store: &StoreObject, name: &str, step: Step) -> batch::Job {
     let (word, flag) = match step {
         Step::DryRun => ("look", "--dry-run"),
         Step::Replace => ("replace", "--replace"),
     };
-    let (spec, status) = (&store["spec"], &store["status"]);
-    let image = if status["image"].is_string() { &status["image"] } else { &spec["image"] };
+    let image = store.status.image.as_deref().or(store.spec.image.as_deref()).unwrap_or_default();
     let command =
         ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json", "--termination-log", TERMINATION_LOG];
-    let mut job = job::manifest(store, &format!("{name}-repair-{word}-"), "repair", image, &command);
-    job::mount_data(&mut job["spec"]["template"]["spec"], store, &format!("{name}-0"));
-    job
+    let member = names::member(name, 0);
+    let pod = job::pod(store, "repair", image, &command, Size::Member).on_volume_of(&member);
+    job::manifest(store, &format!("{name}-repair-{word}-"), pod)
 }
 
 /// Creates a Job, waits for it, and returns the report in its termination message. If `limit` expires, the Job keeps
 /// running.
-async fn run_job(cluster: &Cluster, id: &StoreName, manifest: Value, limit: Duration) -> Result<Value, Error> {
-    let job = Job::create(cluster, manifest).await?;
+async fn run_job(cluster: &Cluster, id: &StoreName, manifest: batch::Job, limit: Duration) -> Result<Value, Error> {
+    let job = Job::create(cluster, &manifest).await?;
     let name = &job.name;
     let describe_pods = id.kubectl(&format!("describe pods --selector {}", job.selector()));
     let describe = format!("{} && {describe_pods}", id.kubectl(&format!("describe job {name}")));
@@ -165,23 +169,23 @@ fn object(place: &str, plan: &Value, done: Option<&Value>) -> Value {
 mod tests {
     use super::*;
 
-    fn hibernated_store() -> Value {
-        json!({
+    fn hibernated_store() -> StoreObject {
+        StoreObject::example(json!({
             "metadata": {"generation": 2},
             "spec": {"desiredState": "Hibernated", "scheduling": {"tolerations": [{"key": "disk"}]}},
             "status": {"image": "registry/kvs-server:1", "conditions": [
                 {"type": "Available", "status": "False", "reason": "Hibernated", "observedGeneration": 2},
             ]},
-        })
+        }))
     }
 
     #[test]
     fn repair_requires_a_hibernated_store() {
         assert_eq!(precondition_error(&hibernated_store(), 0, &"shop/orders".parse().unwrap()), None);
         let mut awake = hibernated_store();
-        awake["spec"]["desiredState"] = "Running".into();
+        awake.set("spec.desiredState", "Running");
         let mut unseen = hibernated_store();
-        unseen["metadata"]["generation"] = 3.into();
+        unseen.set("metadata.generation", 3);
         for (store, pods) in [(awake, 0), (unseen, 0), (hibernated_store(), 1)] {
             let refused = precondition_error(&store, pods, &"shop/orders".parse().unwrap()).unwrap();
             assert!(refused.contains("kubectl kvs hibernate orders --namespace shop"), "{refused}");
@@ -192,7 +196,7 @@ mod tests {
     fn the_job_is_restricted_and_has_no_token_or_member_labels() {
         for (step, flag, other) in [(Step::DryRun, "--dry-run", "--replace"), (Step::Replace, "--replace", "--dry-run")]
         {
-            let job = job(&hibernated_store(), "orders", step);
+            let job = json!(job(&hibernated_store(), "orders", step));
             let pod = &job["spec"]["template"]["spec"];
             assert_eq!(pod["automountServiceAccountToken"], false);
             assert_eq!(pod["securityContext"]["seccompProfile"]["type"], "RuntimeDefault");
@@ -203,7 +207,6 @@ mod tests {
             let command = pod["containers"][0]["command"].as_array().unwrap();
             assert!(command.contains(&flag.into()) && !command.contains(&other.into()), "{command:?}");
             assert_ne!(job["spec"]["template"]["metadata"]["labels"]["app.kubernetes.io/name"], "kvs-store");
-            serde_json::from_value::<k8s_openapi::api::batch::v1::Job>(job).unwrap();
         }
     }
 

@@ -23,13 +23,14 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Resource};
+use kvs_resources::names::FOUNDED;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::shards;
 use crate::arguments::ReplaceVolumesFlags;
 use crate::cluster::{ClusterError, NOT_CONFIRMED, Permission, StoreName};
-use crate::connection::api_server::{Cluster, STORE, json, name_of};
+use crate::connection::api_server::{Cluster, json, name_of};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output, print_info};
@@ -39,8 +40,6 @@ use survey::Survey;
 
 /// The annotation that changes the version of a PVC.
 const CHECKED: &str = "kvs.aryavarth.io/checked-version";
-/// The annotation from which the operator reads, while there is no StatefulSet, that the members have formed a group.
-const FOUNDED: &str = "kvs.aryavarth.io/founded";
 /// How long the operator may take to process a spec that has just been changed.
 const OPERATOR_LIMIT: Duration = Duration::from_secs(60);
 const PATCH: Permission = Permission::namespaced("patch", "persistentvolumeclaims", "");
@@ -79,7 +78,7 @@ pub(super) async fn run(
 
 /// One plan for each shard.
 async fn plan(cluster: &Cluster, id: &StoreName, flags: &ReplaceVolumesFlags) -> Result<Vec<Plan>, Error> {
-    let (store, mut groups) = (cluster.get(STORE, &id.name).await?, vec![id.clone()]);
+    let (store, mut groups) = (cluster.store(&id.name).await?, vec![id.clone()]);
     match flags.member {
         Some(_) => shards::note_first_only(&store, id),
         None => groups.extend(shards::further(&store, id)),

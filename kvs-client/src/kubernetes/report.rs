@@ -22,7 +22,7 @@ use super::logs::{self, READ_LOGS};
 use super::{shards, status};
 use crate::arguments::ReportFlags;
 use crate::cluster::{ClusterError, Permission, StoreName};
-use crate::connection::api_server::{Cluster, name_of};
+use crate::connection::api_server::{Cluster, StoreObject, name_of};
 use crate::connection::store::secrets::NamedSecrets;
 use crate::error::Error;
 use crate::output::Output;
@@ -102,7 +102,7 @@ impl Report {
     }
 
     /// Reads the Secrets' values that must be redacted.
-    async fn read_secrets(&mut self, cluster: &Cluster, store: &Value) {
+    async fn read_secrets(&mut self, cluster: &Cluster, store: &StoreObject) {
         let NamedSecrets { certificate, token } = NamedSecrets::of(store);
         let unknown = "its value is unknown, so the report may contain it";
         for name in certificate.into_iter().chain(token.map(|(name, _)| name)) {
@@ -116,7 +116,7 @@ impl Report {
     async fn write_objects(&mut self, cluster: &Cluster, collected: &Collected, id: &StoreName) -> Result<(), Error> {
         self.write("doctor.txt", &doctor::text(collected, &diagnose(collected, id), id))?;
         self.write("status.txt", &status::text(&collected.store, id))?;
-        self.write_object("store.yaml", collected.store.clone())?;
+        self.write_object("store.yaml", collected.store.json().clone())?;
         let managed = format!("app.kubernetes.io/managed-by=kvs-operator,app.kubernetes.io/instance={}", id.name);
         let ours = || ListParams::default().labels(&managed);
         let sets = cluster.list(cluster.api::<StatefulSet>(), ours()).await;
@@ -144,7 +144,7 @@ impl Report {
             |error| format!("unknown ({})", error.short()),
             |version| format!("{} ({})", version.git_version, version.platform),
         );
-        let image = collected.store["status"]["image"].as_str().unwrap_or("unknown");
+        let image = collected.store.status.image.as_deref().unwrap_or("unknown");
         let versions = format!("kvs-client {}\nKubernetes {kubernetes}\nserver {image}", env!("CARGO_PKG_VERSION"));
         self.write("versions.txt", &versions)
     }

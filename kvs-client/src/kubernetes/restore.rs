@@ -14,7 +14,7 @@ use super::source;
 use super::target::Target;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, Condition, STORE};
+use crate::connection::api_server::{Cluster, STORE, StoreObject};
 use crate::error::Error;
 use crate::output::Output;
 
@@ -29,26 +29,35 @@ const NOT_COPIED: [(&str, &str); 6] = [
     ("/service", "nodePort"),
 ];
 
+/// The store to create.
+struct NewStore {
+    /// Describes its data.
+    from: String,
+    /// The store whose settings it gets; may be missing.
+    model: StoreObject,
+    spec: Value,
+}
+
 /// Creates the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
     if flags.yes {
         return Err(Error::Usage("--yes goes with --in-place, --key, --prefix or --db".into()));
     }
-    if cluster.get(STORE, &id.name).await.is_ok() {
+    if cluster.store(&id.name).await.is_ok() {
         let cause = format!(
             "{id} exists; add --in-place to replace its data, --key or --prefix to restore some keys, or give the new store another name"
         );
         return Err(ClusterError::WrongState(cause).into());
     }
-    let (from, mut spec) = match (&flags.from, &flags.until) {
-        (Some(from), _) => (from.clone(), of_backup(cluster, from, flags).await?),
+    let NewStore { from, model, mut spec } = match (&flags.from, &flags.until) {
+        (Some(from), _) => of_backup(cluster, from, flags).await?,
         (None, Some(until)) => of_archive(cluster, id, source::until(until)?, flags).await?,
         (None, None) => of_target(cluster, &id.name, flags).await?,
     };
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
     }
-    cluster.create(STORE, &id.name, spec).await?;
+    cluster.create(STORE, &id.name, model.user_metadata(), spec).await?;
     let mut object = json!({"store": id.to_string(), "backup": from, "done": false});
     let Some(limit) = flags.wait.limit() else {
         return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
@@ -59,36 +68,31 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
         (false, None) => "backup",
     };
     let (awaited, next) = (format!("{id} is ready with the data of {backup} {from}"), id.plugin("doctor"));
-    let poll = async || Ok(Condition::ready(&cluster.get(STORE, &id.name).await?));
+    let poll = async || Ok(cluster.store(&id.name).await?.ready());
     cluster.wait_for(&awaited, limit, &next, poll).await?;
     object["done"] = true.into();
     output.report(&awaited, &object)
 }
 
-/// Builds the spec of a store that starts from a point of an archive. Also returns a description of that point.
-async fn of_archive(
-    cluster: &Cluster,
-    id: &StoreName,
-    until: Until,
-    flags: &RestoreFlags,
-) -> Result<(String, Value), Error> {
+/// Describes a store that starts from a point of an archive.
+async fn of_archive(cluster: &Cluster, id: &StoreName, until: Until, flags: &RestoreFlags) -> Result<NewStore, Error> {
     let model = match &flags.like {
-        Some(like) => cluster.get(STORE, like).await?,
-        None => Value::Null,
+        Some(like) => cluster.store(like).await?,
+        None => StoreObject::missing(""),
     };
     let owner = StoreName { name: flags.like.clone().unwrap_or_else(|| id.name.clone()), ..id.clone() };
     let target = Target::find_archive(&model, &owner.name, &flags.target)?;
     let reader = Reader { cluster, store: &model, image: None, limit: flags.wait.limit_of_a_step() };
     let point = source::point(&reader, &target, until, &owner, flags.from_store.as_deref()).await?;
     let mut spec = spec(&model, source::bootstrap(&target, &point));
-    if let Some(last) = point.shards.iter().max().filter(|_| spec["shards"].is_null()) {
+    if let Some(last) = point.shards.iter().max().filter(|_| model.spec.shards.is_none()) {
         spec["shards"] = (last + 1).into();
     }
-    Ok((format!("{} as of {}", target.describe(), point.describe(&Zone::local())), spec))
+    Ok(NewStore { from: format!("{} as of {}", target.describe(), point.describe(&Zone::local())), model, spec })
 }
 
-/// Builds the spec of a store that starts from a directory. Also returns a description of that directory.
-async fn of_target(cluster: &Cluster, name: &str, flags: &RestoreFlags) -> Result<(String, Value), Error> {
+/// Describes a store that starts from a directory.
+async fn of_target(cluster: &Cluster, name: &str, flags: &RestoreFlags) -> Result<NewStore, Error> {
     let target = Target::of_flags(&flags.target)?.filter(|target| flags.newest || target.path().is_some());
     let target = target.ok_or_else(|| {
         let advice =
@@ -104,16 +108,16 @@ async fn of_target(cluster: &Cluster, name: &str, flags: &RestoreFlags) -> Resul
         bootstrap["fromStore"] = store.as_str().into();
     }
     let model = match &flags.like {
-        Some(like) => cluster.get(STORE, like).await?,
-        None => Value::Null,
+        Some(like) => cluster.store(like).await?,
+        None => StoreObject::missing(""),
     };
-    Ok((target.describe(), spec(&model, bootstrap)))
+    Ok(NewStore { from: target.describe(), spec: spec(&model, bootstrap), model })
 }
 
-/// Builds the spec of a store that starts from the KvsBackup `from`.
-async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Result<Value, Error> {
+/// Describes a store that starts from the KvsBackup `from`.
+async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Result<NewStore, Error> {
     let namespace = &cluster.namespace;
-    let backup = cluster.get(BACKUP, from).await?;
+    let backup = cluster.backup(from).await?;
     if !matches!(State::of(&backup), State::Made | State::Found(_)) {
         let cause = format!(
             "backup {namespace}/{from} is not complete, and a store created from it would never start; `kubectl \
@@ -121,29 +125,33 @@ async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Resul
         );
         return Err(ClusterError::WrongState(cause).into());
     }
-    let backed_up = backup["spec"]["storeRef"]["name"].as_str().unwrap_or_default();
-    let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.or_else(|error| match error {
-        ClusterError::NotFound { .. } if flags.like.is_none() && flags.size.is_some() => Ok(Value::Null),
+    let backed_up = &backup.spec.store_ref.name;
+    let model = cluster.store(flags.like.as_deref().unwrap_or(backed_up)).await.or_else(|error| match error {
+        ClusterError::NotFound { .. } if flags.like.is_none() && flags.size.is_some() => {
+            Ok(StoreObject::missing(backed_up))
+        }
         ClusterError::NotFound { .. } if flags.like.is_none() => Err(ClusterError::WrongState(format!(
             "the store {namespace}/{backed_up} that was backed up does not exist; copy the spec of another store \
              with --like STORE, or take the default spec, which has one member and no auth, with --size SIZE"
         ))),
         error => Err(error),
     })?;
-    Ok(spec(&model, json!({"backupRef": {"name": from}})))
+    Ok(NewStore { from: from.to_owned(), spec: spec(&model, json!({"backupRef": {"name": from}})), model })
 }
 
-/// Builds the spec of a new store from the spec of `model`. If `model` is null, all other fields get their defaults.
-pub(super) fn spec(model: &Value, bootstrap: Value) -> Value {
-    let mut spec = model["spec"].clone();
+/// Builds the spec of a new store from the spec of `model`. If `model` is missing, all other fields get their defaults.
+pub(super) fn spec(model: &StoreObject, bootstrap: Value) -> Value {
+    let mut spec = model.json()["spec"].clone();
     for (parent, name) in NOT_COPIED {
         if let Some(fields) = spec.pointer_mut(parent).and_then(Value::as_object_mut) {
             fields.remove(name);
         }
     }
     // The backup of a store that has grown needs the grown size.
-    if let Some(size) = model.pointer("/status/storage/requested").filter(|_| !spec["storage"]["growUpTo"].is_null()) {
-        spec["storage"]["size"] = size.clone();
+    if model.spec.storage.grow_up_to.is_some()
+        && let Some(storage) = &model.status.storage
+    {
+        spec["storage"]["size"] = storage.requested.as_str().into();
     }
     spec["bootstrap"] = bootstrap;
     spec
@@ -156,17 +164,18 @@ mod tests {
     #[test]
     fn the_spec_is_copied_except_state_policy_node_port_and_bootstrap() {
         let model = json!({"spec": {
+            "archive": {"restoreIfEmpty": true}, "newField": 1,
             "engine": "kvs", "desiredState": "Hibernated", "reconcilePolicy": "Paused",
             "bootstrap": {"backupRef": {"name": "older"}}, "service": {"type": "NodePort", "nodePort": 30400},
         }});
         let bootstrap = json!({"backupRef": {"name": "monday"}});
-        let expected = json!({"engine": "kvs", "bootstrap": bootstrap, "service": {"type": "NodePort"}});
-        assert_eq!(spec(&model, bootstrap), expected);
+        let expected = json!({"engine": "kvs", "newField": 1, "bootstrap": bootstrap, "service": {"type": "NodePort"}});
+        assert_eq!(spec(&StoreObject::new(model), bootstrap), expected);
     }
 
     #[test]
     fn the_copy_of_a_grown_store_starts_with_the_grown_size() {
         let model = json!({"spec": {"storage": {"size": "1Gi", "growUpTo": "50Gi"}}, "status": {"storage": {"requested": "27Gi"}}});
-        assert_eq!(spec(&model, json!({}))["storage"], json!({"size": "27Gi", "growUpTo": "50Gi"}));
+        assert_eq!(spec(&StoreObject::new(model), json!({}))["storage"], json!({"size": "27Gi", "growUpTo": "50Gi"}));
     }
 }

@@ -6,7 +6,9 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use k8s_openapi::api::batch::v1 as batch;
+use kvs_resources::pods::Size;
+use serde_json::Value;
 
 use super::backups::{Reader, default_image};
 use super::job::{self, Job};
@@ -15,7 +17,7 @@ use super::shards;
 use super::source::Data;
 use crate::arguments::{ConnectionFlags, RestoreFlags};
 use crate::cluster::{NOT_CONFIRMED, StoreName};
-use crate::connection::api_server::{Cluster, STORE};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::connection::security::Security;
 use crate::connection::session::{Session, Target};
 use crate::connection::shards::Router;
@@ -46,10 +48,10 @@ pub(super) async fn run(
         ));
     }
     let selection = &flags.keys.selection(connection.db.unwrap_or(0), connection.has_db_flag)?;
-    let (store, limit) = (&cluster.get(STORE, &id.name).await?, flags.wait.limit_of_a_step());
+    let (store, limit) = (&cluster.store(&id.name).await?, flags.wait.limit_of_a_step());
     shards::require_whole(store, id)?;
     let image = default_image(cluster, store).await?;
-    let data = Data::find(&Reader { cluster, store, image: image.as_str(), limit }, id, flags).await?;
+    let data = Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, flags).await?;
     let (spec, scratch) = (spec(store, &data, flags), Scratch::new(cluster, id, "keys", data.shards));
     let open = |name: &str, security| {
         let store = Store::in_cluster(cluster, name, security);
@@ -70,7 +72,7 @@ pub(super) async fn run(
     restore.begin(&data.description, &needs).await?;
 
     let (old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
-    let owner = Job::create(cluster, owner(store, scratch.name(), &image, limit + EXPORT_LIMIT)).await?;
+    let owner = Job::create(cluster, &owner(store, scratch.name(), &image, limit + EXPORT_LIMIT)).await?;
     let mut security = Security::default();
     security.token_file = connection.security.token_file.clone().filter(|_| spec["auth"]["generateToken"] != true);
     let export = async {
@@ -78,7 +80,7 @@ pub(super) async fn run(
         let mut session = open(scratch.name(), security);
         export::selected(&mut session, selection, old.file()?).await.map(|()| expired)
     };
-    let exported = scratch.run(spec, Some(&owner), &signals, export).await;
+    let exported = scratch.run(store, spec, Some(&owner), &signals, export).await;
     if let Err(error) = owner.delete().await {
         print_info(&format!("Job {} was not deleted: {error}", owner.name));
     }
@@ -89,12 +91,8 @@ pub(super) async fn run(
     restore.finish(&old, expired).await
 }
 
-fn spec(store: &Value, data: &Data, flags: &RestoreFlags) -> Value {
+fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags) -> Value {
     let mut spec = scratch::spec(store, data.bootstrap.clone(), Some(data.shards).filter(|count| *count > 1));
-    if let Some(fields) = spec.as_object_mut() {
-        // The scratch store must not evict a wanted key.
-        fields.remove("cache");
-    }
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
     }
@@ -102,8 +100,11 @@ fn spec(store: &Value, data: &Data, flags: &RestoreFlags) -> Value {
 }
 
 /// A Job that is complete without a pod, and that Kubernetes deletes after `life`.
-fn owner(store: &Value, scratch: &str, image: &Value, life: Duration) -> Value {
-    let mut job = job::manifest(store, &format!("{scratch}-"), "scratch", image, &["/kvs-server", "--version"]);
-    (job["spec"]["completions"], job["spec"]["ttlSecondsAfterFinished"]) = (json!(0), json!(life.as_secs()));
+fn owner(store: &StoreObject, scratch: &str, image: &str, life: Duration) -> batch::Job {
+    let pod = job::pod(store, "scratch", image, &["/kvs-server", "--version"], Size::Small);
+    let mut job = job::manifest(store, &format!("{scratch}-"), pod);
+    let spec = job.spec.get_or_insert_default();
+    spec.completions = Some(0);
+    spec.ttl_seconds_after_finished = life.as_secs().try_into().ok();
     job
 }

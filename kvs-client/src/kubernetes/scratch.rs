@@ -7,13 +7,16 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::ListParams;
 use kvs_objects::archive::time;
+use kvs_resources::crd::{ConditionType, TlsMode};
+use kvs_resources::pods::Size;
+use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::job::Job;
+use super::restore;
 use super::target::Target;
-use super::{backups, restore};
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, selector};
+use crate::connection::api_server::{Cluster, Condition, STORE, StoreObject};
 use crate::error::Error;
 use crate::interrupt::DeferredSignals;
 use crate::output::print_info;
@@ -24,8 +27,15 @@ const NAME_PREFIX_BYTES: usize = 24;
 const CLEAN_UP_LIMIT: Duration = Duration::from_secs(60);
 /// The reasons of `Degraded` that Kubernetes may still resolve, for example by adding a node or by mounting a volume
 /// again. They say nothing about the backup. For `ShardDegraded`, the reason of the shard decides.
-const PASSING_REASONS: [&str; 7] =
-    ["ShardDegraded", "Unschedulable", "ContainerNotStarted", "Stalled", "NodeSilent", "NodeLost", "ApplyFailed"];
+const PASSING_REASONS: [&str; 7] = [
+    reasons::SHARD_DEGRADED,
+    reasons::UNSCHEDULABLE,
+    reasons::CONTAINER_NOT_STARTED,
+    reasons::STALLED,
+    reasons::NODE_SILENT,
+    reasons::NODE_LOST,
+    reasons::APPLY_FAILED,
+];
 
 pub(super) struct Scratch<'a> {
     cluster: &'a Cluster,
@@ -55,12 +65,15 @@ impl<'a> Scratch<'a> {
     /// Creates the store, runs `work`, and deletes the store. Returns the results of the work and of the deletion.
     pub(super) async fn run<T>(
         &self,
+        original: &StoreObject,
         spec: Value,
         owner: Option<&Job<'_>>,
         signals: &DeferredSignals,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<(T, Result<(), Error>), Error> {
-        self.cluster.create_owned(STORE, self.name(), spec, owner.and_then(|job| job.as_owner.clone())).await?;
+        let mut metadata = original.user_metadata();
+        metadata.owner_references = owner.and_then(|job| job.as_owner.clone()).map(|owner| vec![owner]);
+        self.cluster.create(STORE, self.name(), metadata, spec).await?;
         let (result, deleted) = (signals.interruptible(work).await, self.delete(signals).await);
         if let (Err(_), Err(error)) = (&result, &deleted) {
             print_info(&error.to_string());
@@ -74,20 +87,21 @@ impl<'a> Scratch<'a> {
         let mut expired = vec![0; stores.len()];
         let poll = async || {
             for (name, expired) in stores.iter().zip(&mut expired) {
-                let store = backups::store_if_any(cluster, Some(name)).await?;
+                let store = cluster.store_if_any(name).await?;
                 // The operator may replace the pod that has restored the data.
-                let pods = cluster.pods(&selector(&store, name)).await.unwrap_or_default();
+                let pods = cluster.pods(&store.selector()).await.unwrap_or_default();
                 *expired = pods.iter().find_map(expired_keys).unwrap_or(*expired);
                 let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
-                if let Some(degraded) = Condition::find(&store, "Degraded").filter(is_final) {
+                if let Some(degraded) = store.condition(ConditionType::Degraded).filter(is_final) {
                     let cause = format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
                     return Err(ClusterError::WrongState(cause).into());
                 }
             }
-            let store = cluster.get(STORE, scratch).await?;
+            let store = cluster.store(scratch).await?;
             // Until the shards have purged the copies of an unfinished move, they count some keys twice.
-            let moving = Condition::find(&store, "Progressing").filter(|found| found.reason == "MovingSlots");
-            Ok(moving.map_or_else(|| Condition::ready(&store), |moving| Err(moving.summary())))
+            let moving =
+                store.condition(ConditionType::Progressing).filter(|found| found.reason == reasons::MOVING_SLOTS);
+            Ok(moving.map_or_else(|| store.ready(), |moving| Err(moving.summary())))
         };
         cluster.wait_or_give_up(&format!("the scratch store {scratch} is ready"), limit, poll).await?;
         Ok(expired.iter().sum())
@@ -102,7 +116,7 @@ impl<'a> Scratch<'a> {
         })?;
         let poll = async || {
             for name in stores {
-                let named = ListParams::default().fields(&format!("metadata.name=data-{name}-0"));
+                let named = ListParams::default().fields(&format!("metadata.name={}", names::claim(name, 0)));
                 if !cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?.is_empty() {
                     return Ok(Err("the scratch store is being deleted".to_owned()));
                 }
@@ -121,20 +135,24 @@ fn expired_keys(pod: &Value) -> Option<u64> {
     messages.find_map(|message| serde_json::from_str::<Value>(message).ok()?["expiredKeys"].as_u64())
 }
 
-/// The spec of `store`, with one member in each shard, which no client can reach. `store` is null if it does not exist.
-pub(super) fn spec(store: &Value, bootstrap: Value, shards: Option<u32>) -> Value {
+/// The spec of `store`, with one member in each shard, which no client can reach. `store` may be missing.
+pub(super) fn spec(store: &StoreObject, bootstrap: Value, shards: Option<u32>) -> Value {
     let mut spec = restore::spec(store, bootstrap);
     // The certificate lacks the names of the scratch store, so its shards would not start. Only forwarded ports reach
     // it, and a token takes the place of client certificates.
-    let tls = spec.as_object_mut().and_then(|fields| fields.remove("tls"));
-    if tls.is_some_and(|tls| tls["mode"] == "Mutual") {
+    remove(&mut spec, "tls");
+    if store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual) {
         spec["auth"] = json!({"mode": "Token", "generateToken": true});
     }
     spec["replicas"] = 1.into();
+    // It runs beside the members, for which a quota may have just enough room.
+    spec["resources"] = json!(Size::Burstable.resources(&store.spec));
+    // It must not evict a key.
+    remove(&mut spec, "cache");
     // With as many shards as the backup has, no slot moves.
-    if let Some(fields) = spec.as_object_mut() {
-        fields.remove("shards");
-        fields.extend(shards.map(|count| ("shards".to_owned(), count.into())));
+    remove(&mut spec, "shards");
+    if let Some(count) = shards {
+        spec["shards"] = count.into();
     }
     spec["storage"]["retentionPolicy"] = json!({"whenDeleted": "Delete"});
     spec["monitoring"] = json!({"podMonitor": "Disabled"});
@@ -145,4 +163,10 @@ pub(super) fn spec(store: &Value, bootstrap: Value, shards: Option<u32>) -> Valu
         spec[field] = json!({});
     }
     spec
+}
+
+fn remove(spec: &mut Value, field: &str) {
+    if let Some(fields) = spec.as_object_mut() {
+        fields.remove(field);
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
+use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::backups::{Listed, Reader};
@@ -12,7 +13,7 @@ use super::collect::server_status;
 use super::target::Target;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, Condition, name_of};
+use crate::connection::api_server::{Cluster, StoreObject, is_pod_ready};
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::escape;
@@ -55,11 +56,11 @@ impl Data {
         }
         let (target, sha256) = match &flags.from {
             Some(from) => {
-                let backup = reader.cluster.get(BACKUP, from).await?;
+                let backup = reader.cluster.backup(from).await?;
                 let incomplete = || ClusterError::WrongState(format!("backup {}/{from} is not complete", id.namespace));
-                let (status, target) = (&backup["status"], Target::of_spec(&backup["spec"]["target"]));
-                let (path, sha256) = status["path"].as_str().zip(status["sha256"].as_str()).ok_or_else(incomplete)?;
-                (target.at(path), Some(format!("--sha256={sha256}")))
+                let (path, sha256) =
+                    backup.status.path.as_ref().zip(backup.status.sha256.as_ref()).ok_or_else(incomplete)?;
+                (Target::of_backup(&backup).at(path), Some(format!("--sha256={sha256}")))
             }
             None => (Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name), None),
         };
@@ -148,29 +149,30 @@ pub(super) async fn point(
 }
 
 /// Waits until the archive of a store has its last changes. Returns what the archive lacks if it does not keep up.
-pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<String> {
+pub(super) async fn last_writes(cluster: &Cluster, store: &StoreObject) -> Option<String> {
     writes_by(cluster, store, time::now()).await
 }
 
 /// Like [`last_writes`], for the changes up to the time `at`.
-pub(super) async fn writes_by(cluster: &Cluster, store: &Value, at: u64) -> Option<String> {
+pub(super) async fn writes_by(cluster: &Cluster, store: &StoreObject, at: u64) -> Option<String> {
     drain(cluster, store, at, CHANGES_WAIT).await
 }
 
 /// What the archive of a store lacks now, if it does not keep up.
-pub(super) async fn lack(cluster: &Cluster, store: &Value) -> Option<String> {
+pub(super) async fn lack(cluster: &Cluster, store: &StoreObject) -> Option<String> {
     drain(cluster, store, time::now(), Duration::ZERO).await
 }
 
 /// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns what the
 /// archive lacks if it is late or has a problem.
-async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<String> {
-    let archiving = Condition::find(store, "Archiving")
-        .filter(|found| !matches!(&found.reason[..], "Hibernated" | "HandedOver"))?;
+async fn drain(cluster: &Cluster, store: &StoreObject, at: u64, limit: Duration) -> Option<String> {
+    let archiving = store
+        .condition(reasons::ARCHIVING)
+        .filter(|found| !matches!(&found.reason[..], reasons::HIBERNATED | reasons::HANDED_OVER))?;
     let reported = (!archiving.holds).then(|| format!("the archive is not current ({})", archiving.summary()));
-    let members = store["status"]["members"].as_array().into_iter().flatten();
-    let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
-    let (pod, mut retry) = (ready.map_or_else(|| format!("{}-0", name_of(store)), str::to_owned), Retry::new(limit));
+    let ready = store.status.members.iter().find(|member| member.ready);
+    let pod = ready.map_or_else(|| names::member(store.name(), 0), |member| member.name.clone());
+    let mut retry = Retry::new(limit);
     let mut known = None;
     loop {
         let Ok(status) = server_status(cluster, &pod).await else { return reported };
@@ -196,9 +198,9 @@ async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Op
 }
 
 /// Whether the archiver has no ready pod. For a minute, its last report can't be told from that of an idle store.
-pub(super) async fn is_archiver_down(cluster: &Cluster, store: &Value) -> bool {
-    let pods = cluster.pods(&format!("kvs.aryavarth.io/archiver={}", name_of(store))).await;
-    pods.is_ok_and(|pods| !pods.iter().any(|pod| Condition::find(pod, "Ready").is_some_and(|ready| ready.holds)))
+pub(super) async fn is_archiver_down(cluster: &Cluster, store: &StoreObject) -> bool {
+    let pods = cluster.pods(&names::archiver_selector(store.name())).await;
+    pods.is_ok_and(|pods| !pods.iter().any(is_pod_ready))
 }
 
 /// The value of `spec.bootstrap` for a point of the archive in `target`.

@@ -1,56 +1,37 @@
 //! `Target`: the PVC or bucket that holds backups. It comes from the flags of a command, or from the store's schedules
 //! and backups in the cluster.
 
-use kvs_protocol::kubernetes::layout::{BACKUP_MOUNT, BUCKET_CA_MOUNT};
+use kvs_resources::crd::{BackupTarget, ObjectStorage};
+use kvs_resources::pod_layout::CA_KEY;
+use kvs_resources::pods::{Access, JobPod};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::arguments::TargetFlags;
-use crate::connection::api_server::{BACKUP, Cluster, SCHEDULE, STORE, name_of};
+use crate::cluster::ClusterError;
+use crate::connection::api_server::{BackupObject, Cluster, StoreObject};
 use crate::error::Error;
 
 const VOLUME: &str = "persistentVolumeClaim";
 const BUCKET: &str = "objectStorage";
-/// The key of the CA in the Secret of `--ca-secret`, and its file name in a pod.
-const CA_KEY: &str = "ca.crt";
-
-/// The key that only temporary credentials have.
-const SESSION_KEY: &str = "AWS_SESSION_TOKEN";
-
-/// The scheme of a provider's URLs, and its environment variables. The keys have the same names in their Secret.
-#[derive(PartialEq, Eq)]
-struct Provider {
-    scheme: &'static str,
-    endpoint: &'static str,
-    keys: &'static [&'static str],
-}
-
-const S3: Provider = Provider {
-    scheme: "s3",
-    endpoint: "AWS_ENDPOINT_URL",
-    keys: &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", SESSION_KEY],
-};
-const AZURE: Provider =
-    Provider { scheme: "az", endpoint: "AZURE_STORAGE_ENDPOINT", keys: &["AZURE_STORAGE_ACCOUNT_KEY"] };
-const GOOGLE: Provider = Provider { scheme: "gs", endpoint: "GOOGLE_BASE_URL", keys: &["GOOGLE_SERVICE_ACCOUNT_KEY"] };
-
-/// What a Job does with a target.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Access {
-    Read,
-    Write,
-    /// The Job must start even if a Secret of the target is missing.
-    WriteIfPossible,
-}
 
 /// A PVC or a bucket, optionally with a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Target {
     /// The name of the field in a KvsBackup's `target`, which is also its name in `bootstrap`.
     kind: &'static str,
+    /// The value of that field, with the fields of a newer version.
     fields: Value,
+    /// Empty if `fields` has a value of a newer version.
+    typed: BackupTarget,
 }
 
 impl Target {
+    fn new(kind: &'static str, fields: Value) -> Self {
+        let typed = BackupTarget::deserialize(json!({kind: fields})).unwrap_or_default();
+        Self { kind, fields, typed }
+    }
+
     /// The target that the flags name, if any.
     pub(super) fn of_flags(flags: &TargetFlags) -> Result<Option<Self>, Error> {
         let TargetFlags {
@@ -88,7 +69,7 @@ impl Target {
             (None, None) => return Ok(None),
         };
         fields.as_object_mut().expect("the fields are an object").retain(|_, value| !value.is_null());
-        Ok(Some(Self { kind, fields }))
+        Ok(Some(Self::new(kind, fields)))
     }
 
     /// The target that the flags name. The default is the target of the store's newest schedule or, without a schedule,
@@ -99,41 +80,52 @@ impl Target {
         }
         let advice = "name the place of the backups with --claim PVC or --bucket NAME";
         let Some(store) = store else { return Err(Error::Usage(format!("name a store, or {advice}"))) };
-        for kind in [SCHEDULE, BACKUP] {
-            let objects = cluster.all(kind).await?;
-            let own = objects.iter().filter(|object| object["spec"]["storeRef"]["name"] == store);
-            let Some(newest) = own.max_by_key(|object| object["metadata"]["creationTimestamp"].as_str()) else {
-                continue;
-            };
-            return Ok(Self::of_spec(&newest["spec"]["target"]).or_at(flags));
+        if let Some(target) = Self::of_backups(cluster, store).await? {
+            return Ok(target.or_at(flags));
         }
-        if let Some(target) = cluster.get(STORE, store).await.ok().as_ref().and_then(Self::of_archive) {
+        if let Some(target) = cluster.store(store).await.ok().as_ref().and_then(Self::of_archive) {
             return Ok(target.or_at(flags));
         }
         Err(Error::Usage(format!("store {}/{store} has no schedule and no KvsBackup; {advice}", cluster.namespace)))
     }
 
+    /// The target of a store's newest schedule or, without a schedule, of its newest KvsBackup.
+    pub(super) async fn of_backups(cluster: &Cluster, store: &str) -> Result<Option<Self>, ClusterError> {
+        let schedules = cluster.schedules().await?;
+        let own = schedules.iter().filter(|schedule| schedule.spec.store_ref.name == store);
+        if let Some(newest) = own.max_by_key(|schedule| &schedule.metadata.creation_timestamp) {
+            return Ok(Some(Self::of_spec(&newest.json()["spec"]["target"])));
+        }
+        let backups = cluster.backups().await?;
+        let own = backups.iter().filter(|backup| backup.spec.store_ref.name == store);
+        Ok(own.max_by_key(|backup| &backup.metadata.creation_timestamp).map(Self::of_backup))
+    }
+
+    pub(super) fn of_backup(backup: &BackupObject) -> Self {
+        Self::of_spec(&backup.json()["spec"]["target"])
+    }
+
     /// The inverse of [`Self::to_spec`].
     pub(super) fn of_spec(target: &Value) -> Self {
         let kind = if target[BUCKET].is_object() { BUCKET } else { VOLUME };
-        Self { kind, fields: target[kind].clone() }
+        Self::new(kind, target[kind].clone())
     }
 
     /// The directory of a store's archive.
-    pub(super) fn of_archive(store: &Value) -> Option<Self> {
-        Some(Self::of_spec(store.pointer("/spec/archive/target")?).or_in(name_of(store)))
+    pub(super) fn of_archive(store: &StoreObject) -> Option<Self> {
+        Some(Self::of_spec(store.json().pointer("/spec/archive/target")?).or_in(store.name()))
     }
 
-    /// The directory of the archive that the flags name; by default that of `store`, which may be null. The default
+    /// The directory of the archive that the flags name; by default that of `store`, which may be missing. The default
     /// directory is `name`.
-    pub(super) fn find_archive(store: &Value, name: &str, flags: &TargetFlags) -> Result<Self, Error> {
+    pub(super) fn find_archive(store: &StoreObject, name: &str, flags: &TargetFlags) -> Result<Self, Error> {
         Self::find_archive_for("--until", store, name, flags)
     }
 
     /// Like [`Self::find_archive`]. The error says that `purpose` needs an archive.
     pub(super) fn find_archive_for(
         purpose: &str,
-        store: &Value,
+        store: &StoreObject,
         name: &str,
         flags: &TargetFlags,
     ) -> Result<Self, Error> {
@@ -156,21 +148,23 @@ impl Target {
 
     /// The directory that contains this one.
     pub(super) fn parent(&self) -> Self {
-        let mut target = self.clone();
-        target.fields["path"] = json!(self.path().and_then(|path| Some(path.rsplit_once('/')?.0)));
-        target
+        self.with_path(self.path().and_then(|path| Some(path.rsplit_once('/')?.0)))
     }
 
     /// The directory, if the target names one.
     pub(super) fn path(&self) -> Option<&str> {
-        self.fields["path"].as_str()
+        self.typed.object_storage.as_ref().map_or(&self.typed.persistent_volume_claim.path, |it| &it.path).as_deref()
     }
 
     /// The same PVC or bucket with another directory.
     pub(super) fn at(&self, path: &str) -> Self {
-        let mut target = self.clone();
-        target.fields["path"] = path.into();
-        target
+        self.with_path(Some(path))
+    }
+
+    fn with_path(&self, path: Option<&str>) -> Self {
+        let mut fields = self.fields.clone();
+        fields["path"] = json!(path);
+        Self::new(self.kind, fields)
     }
 
     /// The value of `target` in a KvsBackup, or of `bootstrap` in a KvsStore.
@@ -180,27 +174,18 @@ impl Target {
 
     /// Names the target in a message.
     pub(super) fn describe(&self) -> String {
-        match (self.fields["claimName"].as_str(), self.path()) {
-            (Some(claim), Some(path)) => format!("{path} of PVC {claim}"),
-            (Some(claim), None) => format!("PVC {claim}"),
-            (None, _) => self.location(),
+        let claim = &self.typed.persistent_volume_claim.claim_name;
+        match self.path() {
+            _ if self.is_bucket() => self.location(),
+            Some(path) => format!("{path} of PVC {claim}"),
+            None => format!("PVC {claim}"),
         }
     }
 
     /// The directory or URL under which a pod finds the target after [`Self::grant`].
     pub(super) fn location(&self) -> String {
-        let root = self.fields["bucket"]
-            .as_str()
-            .map_or_else(|| BACKUP_MOUNT.into(), |bucket| format!("{}://{bucket}", self.provider().scheme));
+        let root = self.typed.root();
         self.path().map_or_else(|| root.clone(), |path| format!("{root}/{path}"))
-    }
-
-    fn provider(&self) -> Provider {
-        match self.fields["provider"].as_str() {
-            Some("Azure") => AZURE,
-            Some("Google") => GOOGLE,
-            _ => S3,
-        }
     }
 
     pub(super) fn is_bucket(&self) -> bool {
@@ -209,53 +194,26 @@ impl Target {
 
     /// Whether both are directories of the same PVC or bucket.
     pub(super) fn is_beside(&self, other: &Self) -> bool {
-        self.provider() == other.provider()
-            && ["claimName", "storageAccount", "bucket", "endpoint"]
-                .iter()
-                .all(|field| self.fields[field] == other.fields[field])
+        self.identity() == other.identity()
     }
 
-    /// Gives the container of a Job access to the target.
-    pub(super) fn grant(&self, job: &mut Value, access: Access) {
-        let (fields, template) = (&self.fields, &mut job["spec"]["template"]);
+    fn identity(&self) -> impl PartialEq {
+        let bucket = self.typed.object_storage.as_ref().map(ObjectStorage::identity);
+        (&self.typed.persistent_volume_claim.claim_name, bucket)
+    }
+
+    /// Fails if this program can't give a pod access to the target.
+    pub(super) fn require_readable(&self) -> Result<(), ClusterError> {
+        if self.typed != BackupTarget::default() {
+            return Ok(());
+        }
+        Err(ClusterError::WrongState(format!("{} has a value of a newer version; update kubectl kvs", self.kind)))
+    }
+
+    /// Gives the pod of a Job access to the target.
+    pub(super) fn grant<'a>(&'a self, pod: JobPod<'a>, access: Access) -> JobPod<'a> {
         // The egress policies of users let pods with this label reach the bucket.
-        template["metadata"]["labels"]["app.kubernetes.io/component"] = "backup".into();
-        let provider = self.provider();
-        if provider == AZURE && fields["serviceAccountName"].is_string() {
-            template["metadata"]["labels"]["azure.workload.identity/use"] = "true".into();
-        }
-        let (pod, is_optional) = (&mut template["spec"], access == Access::WriteIfPossible);
-        let is_read_only = access == Access::Read || self.is_bucket();
-        let mut mount = |path: &str, volume: Value| {
-            pod["volumes"] = json!([volume]);
-            pod["containers"][0]["volumeMounts"] =
-                json!([{"name": "target", "mountPath": path, "readOnly": is_read_only}]);
-        };
-        if self.kind == VOLUME {
-            mount(BACKUP_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
-            return;
-        }
-        let mut variables = Vec::new();
-        if let Some(ca) = fields.get("caSecretRef") {
-            let secret = json!({"secretName": ca["name"], "items": [{"key": ca["key"], "path": CA_KEY}], "optional": is_optional});
-            mount(BUCKET_CA_MOUNT, json!({"name": "target", "secret": secret}));
-            variables.push(json!({"name": "AWS_CA_BUNDLE", "value": format!("{BUCKET_CA_MOUNT}/{CA_KEY}")}));
-        }
-        for (name, field) in [
-            (provider.endpoint, "endpoint"),
-            ("AZURE_STORAGE_ACCOUNT_NAME", "storageAccount"),
-            ("AWS_REGION", "region"),
-        ] {
-            variables.extend(fields.get(field).map(|value| json!({"name": name, "value": value})));
-        }
-        if let Some(secret) = fields.get("credentialsSecretRef") {
-            variables.extend(provider.keys.iter().map(|key| {
-                let is_optional = is_optional || *key == SESSION_KEY;
-                let reference = json!({"name": secret["name"], "key": key, "optional": is_optional});
-                json!({"name": key, "valueFrom": {"secretKeyRef": reference}})
-            }));
-        }
-        pod["serviceAccountName"] = fields["serviceAccountName"].clone();
-        pod["containers"][0]["env"] = variables.into();
+        let label = ("app.kubernetes.io/component".to_owned(), "backup".to_owned());
+        pod.with_labels([label].into()).with_target(&self.typed, access)
     }
 }

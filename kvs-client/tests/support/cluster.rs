@@ -123,9 +123,15 @@ pub fn store(ready: &str, reason: &str, message: &str) -> Value {
         "metadata": {"name": "orders", "namespace": "shop"},
         "status": {
             "selector": "app.kubernetes.io/instance=orders",
-            "conditions": [{"type": "Ready", "status": ready, "reason": reason, "message": message}],
+            "conditions": [condition("Ready", ready, reason, message)],
         },
     })
+}
+
+/// A condition of a custom resource.
+pub fn condition(name: &str, status: &str, reason: &str, message: &str) -> Value {
+    let time = "2026-03-01T12:00:00Z";
+    json!({"type": name, "status": status, "reason": reason, "message": message, "lastTransitionTime": time})
 }
 
 /// The store's pod.

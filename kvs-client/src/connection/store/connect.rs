@@ -6,11 +6,10 @@ use std::time::Duration;
 use futures::future::select_ok;
 use kvs_protocol::ConnectOptions;
 use kvs_protocol::config::CLIENT_PORT;
-use serde_json::Value;
 
 use super::secrets;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, name_of, selector};
+use crate::connection::api_server::{Cluster, is_pod_ready, name_of};
 use crate::connection::idempotency::Idempotency;
 use crate::connection::security::Security;
 use crate::connection::stream::{NEEDS_NO_TOKEN, Protocol};
@@ -30,12 +29,12 @@ pub(super) async fn connect<C: Protocol>(
     security: &Security,
     idempotency: Idempotency,
 ) -> Result<C, Error> {
-    let store = cluster.get(STORE, &name.name).await?;
+    let store = cluster.store(&name.name).await?;
     let secrets = secrets::read(cluster, &store, security).await?;
-    let pods = cluster.pods(&selector(&store, &name.name)).await?;
-    let ready: Vec<&str> = pods.iter().filter(|pod| is_ready(pod)).map(name_of).collect();
+    let pods = cluster.pods(&store.selector()).await?;
+    let ready: Vec<&str> = pods.iter().filter(|pod| is_pod_ready(pod)).map(name_of).collect();
     if ready.is_empty() {
-        let reason = Condition::ready(&store).map_or_else(|why| why, |_| "it was ready a moment ago".to_owned());
+        let reason = store.ready().map_or_else(|why| why, |_| "it was ready a moment ago".to_owned());
         return Err(ClusterError::NotReady { store: name.clone(), reason }.into());
     }
     // The certificate is for the name of the store's Service, so this name is valid for every pod.
@@ -77,25 +76,4 @@ pub(super) async fn connect<C: Protocol>(
 async fn probe(connection: &mut impl Protocol, place: String) -> Result<(), Error> {
     let response = tokio::time::timeout(PROBE_LIMIT, connection.probe()).await;
     response.map_err(|_| Error::Timeout { place, limit: PROBE_LIMIT, advice: "try again" })?
-}
-
-fn is_ready(pod: &Value) -> bool {
-    pod["metadata"]["deletionTimestamp"].is_null() && Condition::find(pod, "Ready").is_some_and(|ready| ready.holds)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pod_that_is_being_deleted_is_not_ready() {
-        let pod = |ready: &str, deleted: Option<&str>| {
-            serde_json::json!({
-                "metadata": {"name": "orders-0", "deletionTimestamp": deleted},
-                "status": {"conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": ready}]},
-            })
-        };
-        assert!(is_ready(&pod("True", None)));
-        assert!(!is_ready(&pod("False", None)) && !is_ready(&pod("True", Some("2026-01-01T00:00:00Z"))));
-    }
 }

@@ -4,10 +4,12 @@
 //! store names no Secrets, the connection uses plain TCP without a token.
 
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::Value;
+use kvs_resources::crd::{AuthMode, TlsMode};
+use kvs_resources::names;
+use kvs_resources::pod_layout::GENERATED_TOKEN_KEY;
 
 use crate::cluster::{ClusterError, Permission};
-use crate::connection::api_server::Cluster;
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::connection::security::{Secrets, Security, parse_token_file};
 
 /// The names of a store's Secrets.
@@ -21,33 +23,34 @@ pub(crate) struct NamedSecrets {
 
 impl NamedSecrets {
     /// Reads the names from the store's spec.
-    pub(crate) fn of(store: &Value) -> Self {
-        let text = |path: &str| store.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    pub(crate) fn of(store: &StoreObject) -> Self {
         // All shards use the Secrets of the first one.
-        let owner = Some(text("/spec/shardOf/name")).filter(|name| !name.is_empty()).unwrap_or(text("/metadata/name"));
-        let certificate = match (text("/spec/tls/mode"), text("/spec/tls/secretName"), text("/spec/tls/issuerRef/name"))
-        {
-            ("" | "Disabled", _, _) | (_, "", "") => None,
-            // cert-manager writes the certificate into a Secret whose name the operator chooses.
-            (_, "", _) => Some(format!("{owner}-tls")),
-            (_, secret, _) => Some(secret.to_owned()),
-        };
-        let token = match (text("/spec/auth/tokenSecretRef/name"), text("/spec/auth/tokenSecretRef/key")) {
-            // The operator chooses these names.
-            ("", _) if store["spec"]["auth"]["generateToken"] == true => {
-                Some((format!("{owner}-token"), "token".to_owned()))
+        let owner = store.spec.shard_of.as_ref().map_or(store.name(), |whole| &whole.name);
+        let tls = store.spec.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled);
+        // cert-manager writes the certificate into a Secret whose name the operator chooses.
+        let issued = tls.and_then(|tls| tls.issuer_ref.as_ref()).map(|_| names::tls_secret(owner));
+        let certificate = tls.and_then(|tls| tls.secret_name.clone()).or(issued);
+        let auth = store.spec.auth.as_ref().filter(|auth| auth.mode == AuthMode::Token);
+        let token = auth.and_then(|auth| match &auth.token_secret_ref {
+            Some(secret) => Some((secret.name.clone(), secret.key.clone())),
+            None if auth.generate_token == Some(true) => {
+                Some((names::token_secret(owner), GENERATED_TOKEN_KEY.to_owned()))
             }
-            ("", _) => None,
-            (name, key) => Some((name.to_owned(), key.to_owned())),
-        };
-        Self { certificate, token: token.filter(|_| text("/spec/auth/mode") == "Token") }
+            None => None,
+        });
+        Self { certificate, token }
     }
 }
 
 /// Reads the store's Secrets. Skips a Secret if a flag, such as `--token-file`, replaces it.
-pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> Result<Secrets, ClusterError> {
+pub(super) async fn read(cluster: &Cluster, store: &StoreObject, flags: &Security) -> Result<Secrets, ClusterError> {
+    // Otherwise the token would be sent without TLS.
+    if store.unreadable().iter().any(|field| field == "tls") {
+        let cause = format!("spec.tls of {} has a value of a newer version; update this program", store.name());
+        return Err(ClusterError::WrongState(cause));
+    }
     let NamedSecrets { certificate, token } = NamedSecrets::of(store);
-    let is_mutual = store["spec"]["tls"]["mode"] == "Mutual" || store["spec"]["auth"]["mode"] == "ClientCertificate";
+    let is_mutual = store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
     let mut secrets = Secrets::default();
     if let Some(name) = certificate
         && (flags.tls_ca.is_none() || (is_mutual && flags.tls_cert.is_none()))
@@ -90,10 +93,10 @@ fn unusable(cluster: &Cluster, secret: &str, cause: String) -> ClusterError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     fn named(spec: &Value) -> NamedSecrets {
-        NamedSecrets::of(&json!({"metadata": {"name": "orders"}, "spec": spec}))
+        NamedSecrets::of(&StoreObject::new(json!({"metadata": {"name": "orders"}, "spec": spec})))
     }
 
     #[test]

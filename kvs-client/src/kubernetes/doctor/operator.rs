@@ -65,15 +65,14 @@ fn down(collected: &Collected) -> Option<(String, String)> {
 /// Detects that no operator has processed the last change of the store.
 fn unseen(collected: &Collected) -> Option<String> {
     let store = &collected.store;
-    if store["status"]["observedGeneration"].as_i64() == store["metadata"]["generation"].as_i64() {
+    if store.status.observed_generation == store.metadata.generation {
         return None;
     }
     // The operator may not have processed a recent change yet, so report only an old one. `managedFields` has the time
     // of the last change.
-    let created: Timestamp = store["metadata"]["creationTimestamp"].as_str()?.parse().ok()?;
-    let fields = store.pointer("/metadata/managedFields").and_then(Value::as_array);
-    let changes = fields.into_iter().flatten().filter(|entry| entry["subresource"].is_null());
-    let times = changes.filter_map(|entry| entry["time"].as_str()?.parse::<Timestamp>().ok());
+    let created = store.metadata.creation_timestamp.as_ref()?.0;
+    let changes = store.metadata.managed_fields.iter().flatten().filter(|entry| entry.subresource.is_none());
+    let times = changes.filter_map(|entry| Some(entry.time.as_ref()?.0));
     let age = collected.now.as_second() - times.chain([created]).max()?.as_second();
     (age > UNSEEN_LIMIT_S).then(|| format!("the store was changed {age} s ago, and no operator has read it since"))
 }

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use kvs_resources::crd::ConditionType;
+use kvs_resources::reasons;
 
 use crate::cluster::StoreName;
-use crate::connection::api_server::Condition;
+use crate::connection::api_server::StoreObject;
 use crate::kubernetes::collect::Collected;
 use crate::kubernetes::finding::Finding;
 
@@ -15,7 +16,7 @@ use crate::kubernetes::finding::Finding;
 pub(super) fn add_findings(findings: &mut Vec<Finding>, mut of_shard: Vec<Finding>, shard: &StoreName) {
     of_shard.retain(|new| new.cause != "NotReady" && findings.iter().all(|known| known.description != new.description));
     if !of_shard.is_empty() {
-        findings.retain(|known| known.cause != "ShardDegraded" && known.cause != "NotReady");
+        findings.retain(|known| known.cause != reasons::SHARD_DEGRADED && known.cause != "NotReady");
     }
     let named =
         |found: Finding| Finding { description: format!("shard {}: {}", shard.name, found.description), ..found };
@@ -27,15 +28,15 @@ pub(super) fn add_findings(findings: &mut Vec<Finding>, mut of_shard: Vec<Findin
 
 /// Detects slots that no shard serves. The operator calls the store degraded for that only after a deadline.
 pub(super) fn outage(collected: &Collected, id: &StoreName) -> Option<Finding> {
-    let evidence = Condition::ready(&collected.store).err()?;
+    let evidence = collected.store.ready().err()?;
     let mut maps = collected.servers.iter().flatten().filter_map(|server| server.status.shards.as_ref()?.map.as_ref());
     let problem = maps.find(|map| !map.without_owner.is_empty())?.problem.as_deref()?;
-    Some(Finding::new("SlotsWithoutOwner", problem, evidence, id.plugin("logs")))
+    Some(Finding::new(reasons::SLOTS_WITHOUT_OWNER, problem, evidence, id.plugin("logs")))
 }
 
 /// The line about a change of the number of shards.
-pub(super) fn progress(store: &Value) -> Option<String> {
-    let moving = Condition::find(store, "Progressing").filter(|found| found.reason == "MovingSlots")?;
+pub(super) fn progress(store: &StoreObject) -> Option<String> {
+    let moving = store.condition(ConditionType::Progressing).filter(|found| found.reason == reasons::MOVING_SLOTS)?;
     Some(format!("shards: {}", moving.message))
 }
 
@@ -55,7 +56,7 @@ pub(super) fn cross_slot_requests(collected: &Collected) -> Option<BTreeMap<&str
 pub(super) fn note(collected: &Collected) -> Option<String> {
     let counts = cross_slot_requests(collected)?;
     let counts: Vec<_> = counts.iter().map(|(command, count)| format!("{command} ({count})")).collect();
-    let is_split = collected.store["status"]["shards"]["count"].as_u64() > Some(1);
+    let is_split = collected.store.status.shards.as_ref().is_some_and(|shards| shards.count > 1);
     let verb = if is_split { "the shards refuse" } else { "several shards would refuse" };
     Some(match counts.is_empty() {
         true => "shards: since the members started, each Redis request has stayed in one slot".to_owned(),

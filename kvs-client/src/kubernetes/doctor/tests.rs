@@ -12,14 +12,14 @@ use crate::kubernetes::group::status;
 fn healthy() -> Collected {
     Collected {
         now: "2026-03-01T12:00:00Z".parse().unwrap(),
-        store: json!({
+        store: StoreObject::example(json!({
             "metadata": {"name": "orders", "generation": 4, "creationTimestamp": "2026-02-01T00:00:00Z"},
             "spec": {},
             "status": {"observedGeneration": 4, "replicas": 1, "conditions": [
                 {"type": "Ready", "status": "True", "reason": "AllMembersReady"},
                 {"type": "Degraded", "status": "False", "reason": "AsExpected"},
             ]},
-        }),
+        })),
         pods: Ok(Vec::new()),
         pvcs: Ok(vec![json!({"metadata": {"name": "data-orders-0"}, "spec": {"volumeName": "pv-1"}})]),
         events: Ok(Vec::new()),
@@ -52,17 +52,18 @@ fn causes(collected: &Collected) -> Vec<String> {
 }
 
 fn set(collected: &mut Collected, kind: &str, status: &str, reason: &str, message: &str) {
-    let conditions = collected.store["status"]["conditions"].as_array_mut().unwrap();
+    let mut conditions = collected.store.json()["status"]["conditions"].as_array().unwrap().clone();
     conditions.retain(|condition| condition["type"] != kind);
     conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": message,
                            "lastTransitionTime": "2026-03-01T11:58:00Z"}));
+    collected.store.set("status.conditions", conditions);
 }
 
 type Fault = fn(&mut Collected);
 
 fn secret_missing(collected: &mut Collected) {
-    collected.store["spec"]["auth"] = json!({"mode": "Token", "tokenSecretRef": {"name": "auth", "key": "token"}});
-    collected.store["status"]["replicas"] = 0.into();
+    collected.store.set("spec.auth", json!({"mode": "Token", "tokenSecretRef": {"name": "auth", "key": "token"}}));
+    collected.store.set("status.replicas", 0);
     set(collected, "Degraded", "True", "SecretMissing", "Secret auth does not exist; create it");
 }
 
@@ -75,7 +76,7 @@ fn log_corrupted(collected: &mut Collected) {
 }
 
 fn certificate_expired(collected: &mut Collected) {
-    collected.store["spec"]["tls"] = json!({"mode": "Server", "secretName": "cert"});
+    collected.store.set("spec.tls", json!({"mode": "Server", "secretName": "cert"}));
     set(collected, "Degraded", "True", "CertificateExpired", "the certificate in Secret cert expired at 2026-02-28");
 }
 
@@ -100,7 +101,7 @@ fn pod_refused(collected: &mut Collected) {
         event("2026-03-01T11:59:00Z", "exceeded quota: small"),
         event("2026-03-01T11:00:00Z", "an older refusal"),
     ]);
-    collected.store["status"]["replicas"] = 0.into();
+    collected.store.set("status.replicas", 0);
 }
 
 fn outdated_crd(collected: &mut Collected) {
@@ -120,16 +121,16 @@ fn spec_refused(collected: &mut Collected) {
 }
 
 fn paused(collected: &mut Collected) {
-    collected.store["spec"]["reconcilePolicy"] = "Paused".into();
+    collected.store.set("spec.reconcilePolicy", "Paused");
 }
 
 fn hibernation_requested(collected: &mut Collected) {
-    collected.store["spec"]["desiredState"] = "Hibernated".into();
+    collected.store.set("spec.desiredState", "Hibernated");
 }
 
 fn hibernated(collected: &mut Collected) {
     hibernation_requested(collected);
-    collected.store["status"]["replicas"] = 0.into();
+    collected.store.set("status.replicas", 0);
 }
 
 #[test]
@@ -182,7 +183,7 @@ fn a_repair_is_suggested_only_for_a_store_with_one_member() {
         let mut collected = healthy();
         set(&mut collected, "Degraded", "True", "LogCorrupted", "any: text");
         let member = |(ordinal, is_ready): (usize, &bool)| json!({"name": format!("orders-{ordinal}"), "ready": is_ready, "role": is_ready.then_some("Follower")});
-        collected.store["status"]["members"] = ready.iter().enumerate().map(member).collect();
+        collected.store.set("status.members", ready.iter().enumerate().map(member).collect::<Value>());
         find(&collected).remove(0).next
     };
     assert!(next(&[false]).contains("kubectl kvs repair"));
@@ -200,7 +201,7 @@ fn the_next_command_creates_the_secret_that_the_finding_describes() {
     ] {
         let mut collected = healthy();
         secret_missing(&mut collected);
-        collected.store["spec"]["tls"] = json!({"mode": "Server", "secretName": "auth-tls"});
+        collected.store.set("spec.tls", json!({"mode": "Server", "secretName": "auth-tls"}));
         set(&mut collected, "Degraded", "True", "SecretMissing", &format!("Secret {degraded}"));
         set(&mut collected, "TLSReady", tls_ready.0, tls_ready.1, "Secret auth-tls");
         let [finding] = &find(&collected)[..] else { panic!("expected one finding") };
@@ -319,10 +320,10 @@ fn an_operator_without_a_deployment_is_detected_by_its_lease() {
 #[test]
 fn an_unprocessed_change_indicates_a_missing_operator() {
     let mut collected = healthy();
-    collected.store["metadata"]["generation"] = 5.into();
-    collected.store["metadata"]["managedFields"] = json!([{"time": "2026-03-01T11:59:30Z"}]);
+    collected.store.set("metadata.generation", 5);
+    collected.store.set("metadata.managedFields", json!([{"time": "2026-03-01T11:59:30Z"}]));
     assert_eq!(causes(&collected), [""; 0], "a change that is 30 s old proves nothing");
-    collected.store["metadata"]["managedFields"] = json!([{"time": "2026-03-01T11:50:00Z"}]);
+    collected.store.set("metadata.managedFields", json!([{"time": "2026-03-01T11:50:00Z"}]));
     assert_eq!(causes(&collected), ["StoreUnseen"], "the operator serves another namespace");
     assert_eq!(find(&collected)[0].next, "kubectl --namespace kvs-system logs deployment/kvs-operator");
     (collected.operators, collected.leases) = (Err("forbidden".into()), Err("forbidden".into()));
@@ -343,12 +344,13 @@ fn an_unknown_reason_is_reported_unchanged() {
 fn a_refusal_counts_only_if_it_is_the_last_event_of_this_store() {
     let mut recreated = healthy();
     pod_refused(&mut recreated);
-    recreated.store["metadata"]["creationTimestamp"] = "2026-03-01T11:59:30Z".into();
+    recreated.store.set("metadata.creationTimestamp", "2026-03-01T11:59:30Z");
     assert_eq!(causes(&recreated), [""; 0]);
 
     let mut one_missing = healthy();
     pod_refused(&mut one_missing);
-    (one_missing.store["spec"]["replicas"], one_missing.store["status"]["replicas"]) = (3.into(), 2.into());
+    one_missing.store.set("spec.replicas", 3);
+    one_missing.store.set("status.replicas", 2);
     assert_eq!(causes(&one_missing), ["PodRefused"]);
     let created = json!({"reason": "SuccessfulCreate", "lastTimestamp": "2026-03-01T11:59:10Z",
                          "involvedObject": {"kind": "StatefulSet"}});
@@ -359,7 +361,8 @@ fn a_refusal_counts_only_if_it_is_the_last_event_of_this_store() {
 /// A store that the operator reports as healthy, whose first members respond with these statuses.
 fn group(statuses: &[Value]) -> Collected {
     let mut collected = healthy();
-    (collected.store["spec"]["replicas"], collected.store["status"]["replicas"]) = (3.into(), 3.into());
+    collected.store.set("spec.replicas", 3);
+    collected.store.set("status.replicas", 3);
     let server = |(ordinal, status): (usize, &Value)| {
         Ok(Server {
             pod: format!("orders-{ordinal}"),
@@ -404,10 +407,12 @@ fn an_old_refusal_of_a_pod_does_not_hide_a_restore() {
     let mut collected = healthy();
     let event =
         json!({"reason": "FailedCreate", "involvedObject": {"kind": "StatefulSet"}, "lastTimestamp": "2026-03"});
-    (collected.events, collected.store["status"]["replicas"]) = (Ok(vec![event]), 0.into());
+    collected.events = Ok(vec![event]);
+    collected.store.set("status.replicas", 0);
     assert_eq!(causes(&collected), ["PodRefused"]);
-    collected.store["status"]["restoreInPlace"] =
-        json!({"state": "Unfinished", "plan": r#"{"step":"swap","shards":1}"#});
+    collected
+        .store
+        .set("status.restoreInPlace", json!({"state": "Unfinished", "plan": r#"{"step":"swap","shards":1}"#}));
     assert_eq!(causes(&collected), ["RestoringInPlace"]);
 }
 

@@ -4,10 +4,12 @@
 //! Invariant: no check here examines a pod. The operator explains why an existing pod does not run.
 
 use k8s_openapi::jiff::Timestamp;
+use kvs_resources::crd::ConditionType;
+use kvs_resources::reasons;
 use serde_json::Value;
 
 use crate::cluster::StoreName;
-use crate::connection::api_server::Condition;
+use crate::connection::api_server::StoreObject;
 use crate::kubernetes::collect::Collected;
 use crate::kubernetes::finding::Finding;
 
@@ -40,14 +42,15 @@ fn missing_class(collected: &Collected) -> Option<Finding> {
 fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
     // Times in this format sort as text. Events from before the store's creation are about a former store.
     let time = |event: &Value| event["lastTimestamp"].as_str().unwrap_or_default().to_owned();
-    let created = collected.store["metadata"]["creationTimestamp"].as_str().unwrap_or_default();
+    let created =
+        collected.store.metadata.creation_timestamp.as_ref().map(|time| time.0.to_string()).unwrap_or_default();
     let is_refusal = |event: &Value| event["reason"] == "FailedCreate";
     let events = collected.events.iter().flatten();
     let events = events.filter(|event| event["involvedObject"]["kind"] == "StatefulSet" && *time(event) >= *created);
     let last = events.max_by_key(|event| (time(event), is_refusal(event))).filter(|last| is_refusal(last))?;
     let description = "Kubernetes refuses to create the pod because of a quota, a policy or a missing class";
     let evidence = last["message"].as_str().unwrap_or_default();
-    Some(Finding::new("PodRefused", description, evidence, id.kubectl_on("describe statefulset")))
+    Some(Finding::new(reasons::POD_REFUSED, description, evidence, id.kubectl_on("describe statefulset")))
 }
 
 /// Detects a running server that refuses writes, even if the operator can't reach the server.
@@ -58,12 +61,12 @@ fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
         false => ("raise spec.storage.size, or remove keys", id.kubectl_on("edit kvsstore")),
     };
     let description = format!("the volume is full: writes are refused; {advice}");
-    Some(Finding::new("VolumeFull", description, format!("{} is read-only", server.pod), next))
+    Some(Finding::new(reasons::VOLUME_FULL, description, format!("{} is read-only", server.pod), next))
 }
 
 /// Whether a volume has grown, but its file system has not. Some drivers grow it only when the pod starts.
-pub(super) fn waits_for_restart(store: &Value) -> bool {
-    Condition::find(store, "StorageResized").is_some_and(|resized| resized.reason == "FileSystemResizePending")
+pub(super) fn waits_for_restart(store: &StoreObject) -> bool {
+    store.has_reason(ConditionType::StorageResized, reasons::FILE_SYSTEM_RESIZE_PENDING)
 }
 
 /// The command that restarts the pods of a store, one after the other.
@@ -75,14 +78,14 @@ pub(super) fn restart(id: &StoreName) -> String {
 /// and the restarted server often can't open its data on the failing disk. The `Degraded` condition then shows that
 /// startup error, so only the event names the original cause.
 fn failed_fsync(collected: &Collected, id: &StoreName) -> Option<Finding> {
-    let degraded = Condition::find(&collected.store, "Degraded");
-    let since = degraded.filter(|degraded| degraded.holds && degraded.reason == "ServerFailed")?.since?;
+    let degraded = collected.store.condition(ConditionType::Degraded);
+    let since = degraded.filter(|degraded| degraded.holds && degraded.reason == reasons::SERVER_FAILED)?.since;
     let event = collected.events.iter().flatten().find(|event| {
         let times = [&event["eventTime"], &event["series"]["lastObservedTime"]];
         let mut times = times.into_iter().filter_map(|time| time.as_str()?.parse::<Timestamp>().ok());
-        event["reason"] == "StorePoisoned" && times.any(|time| time >= since)
+        event["reason"] == reasons::STORE_POISONED && times.any(|time| time >= since)
     })?;
     let message = event["message"].as_str()?;
     let evidence = format!("event StorePoisoned: {message}");
-    Some(Finding::new("StorePoisoned", message, evidence, id.plugin("logs --previous")))
+    Some(Finding::new(reasons::STORE_POISONED, message, evidence, id.plugin("logs --previous")))
 }

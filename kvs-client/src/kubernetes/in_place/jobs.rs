@@ -5,20 +5,22 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::ListParams;
 use kvs_protocol::kubernetes::in_place::{CONTAINER, Plan, Step};
 use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, TERMINATION_LOG};
-use serde_json::{Value, json};
+use kvs_resources::names;
+use kvs_resources::pods::{Access, Size};
 
 use super::record;
 use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, STORE, member_count, name_of};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 use crate::kubernetes::backups::name_on_volumes;
 use crate::kubernetes::job::{self, Job, State};
 use crate::kubernetes::shards;
-use crate::kubernetes::target::{Access, Target};
+use crate::kubernetes::target::Target;
 
 /// The store is down meanwhile, so the command does not give up on a Job that still works.
 const LIMIT: Duration = Duration::from_hours(24);
@@ -52,8 +54,8 @@ pub(super) enum Ending {
 }
 
 /// Runs the Jobs of the plan's step.
-pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: &Plan) -> Result<Ending, Error> {
-    let (mut chosen, mut jobs, count) = (Vec::new(), Vec::new(), member_count(store));
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, plan: &Plan) -> Result<Ending, Error> {
+    let (mut chosen, mut jobs, count) = (Vec::new(), Vec::new(), store.member_count());
     let has_successor = |member: &Member| u64::from(member.number + 1) < count;
     for member in members(store) {
         let is_founder = member.number == plan.founder(member.shard);
@@ -70,12 +72,12 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: 
         }
     }
     for member in chosen {
-        jobs.push((Job::create_once(cluster, manifest(id, store, plan, &member)).await?, member));
+        jobs.push((Job::create_once(cluster, &manifest(id, store, plan, &member)).await?, member));
     }
     let mounts_backup = plan.step == Step::Prepare && !Target::of_spec(&plan.target).is_bucket();
     let mut without_node_since = BTreeMap::new();
     let poll = async || {
-        if record::unfinished(&cluster.get(STORE, &id.name).await?).as_ref() != Some(plan) {
+        if record::unfinished(&cluster.store(&id.name).await?).as_ref() != Some(plan) {
             return Ok(Ok(Ending::Outdated));
         }
         let mut progress = None;
@@ -111,7 +113,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: 
 }
 
 /// Deletes the Jobs of the plan's step.
-pub(super) async fn delete(cluster: &Cluster, store: &Value, plan: &Plan) -> Result<(), Error> {
+pub(super) async fn delete(cluster: &Cluster, store: &StoreObject, plan: &Plan) -> Result<(), Error> {
     for member in members(store) {
         Job::named(cluster, name(plan, &member), CONTAINER).delete_if_any().await?;
     }
@@ -119,11 +121,11 @@ pub(super) async fn delete(cluster: &Cluster, store: &Value, plan: &Plan) -> Res
 }
 
 /// The archive that gets the rest of the members' logs.
-pub(super) fn archive(store: &Value, plan: &Plan) -> Option<Target> {
+pub(super) fn archive(store: &StoreObject, plan: &Plan) -> Option<Target> {
     Target::of_archive(store).filter(|_| !plan.lacks_archive)
 }
 
-fn members(store: &Value) -> Vec<Member> {
+fn members(store: &StoreObject) -> Vec<Member> {
     let of_shard = |(shard, store): (u32, String)| {
         (0..MAX_MEMBERS).map(move |number| Member { shard, store: store.clone(), number })
     };
@@ -132,7 +134,7 @@ fn members(store: &Value) -> Vec<Member> {
 
 /// Whether a member has a PVC for a Job. An unbound PVC has no data to set aside, but can take the data of a founder.
 async fn has_volume(cluster: &Cluster, member: &Member, is_founder: bool) -> Result<bool, Error> {
-    let named = ListParams::default().fields(&format!("metadata.name=data-{}", member.pod()));
+    let named = ListParams::default().fields(&format!("metadata.name={}", names::claim_of_member(&member.pod())));
     let claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?;
     let mut kept = claims.iter().filter(|claim| claim["metadata"]["deletionTimestamp"].is_null());
     Ok(kept.any(|claim| is_founder || claim["status"]["phase"] == "Bound"))
@@ -150,51 +152,55 @@ fn name(plan: &Plan, member: &Member) -> String {
     format!("kvs-restore-{}-{}-{}-{}", plan.id, word(plan, member), member.shard, member.number)
 }
 
-fn manifest(id: &StoreName, store: &Value, plan: &Plan, member: &Member) -> Value {
+fn manifest(id: &StoreName, store: &StoreObject, plan: &Plan, member: &Member) -> batch::Job {
     let (target, shard) = (Target::of_spec(&plan.target), format!("--shard={}", member.shard));
     let (from, owner) =
         (target.location(), name_on_volumes(store, &StoreName { name: member.store.clone(), ..id.clone() }));
     let mut command = vec!["/kvs-server", "restore", "--replace", "--only", word(plan, member), "--from", &from];
     command.extend(["--data-dir", DATA_DIRECTORY, "--store", &owner, "--termination-log", TERMINATION_LOG]);
-    command.extend(
-        plan.flags.iter().map(String::as_str).chain((!store["spec"]["shards"].is_null()).then_some(&shard[..])),
-    );
-    let mut job = job::manifest(store, name_of(store), CONTAINER, &plan.image, &command);
-    job["metadata"]["name"] = json!(name(plan, member));
+    command.extend(plan.flags.iter().map(String::as_str).chain(store.spec.shards.is_some().then_some(&shard[..])));
+    // A quota has room for the stopped members. The Job of a removed member only sets files aside.
+    let size = if u64::from(member.number) < store.member_count() { Size::Member } else { Size::Small };
+    let member_pod = member.pod();
+    let image = plan.image.as_str().unwrap_or_default();
+    let pod = job::pod(store, CONTAINER, image, &command, size).on_volume_of(&member_pod);
     // A pod has the keys of one bucket, and another PVC could leave it without a node.
     let prepares = plan.step == Step::Prepare;
     let archive = archive(store, plan).filter(|it| if prepares { it.is_beside(&target) } else { it.is_bucket() });
-    match (prepares, &archive) {
-        (true, Some(_)) => target.grant(&mut job, Access::Write),
-        (true, None) => target.grant(&mut job, Access::Read),
-        (false, Some(archive)) => archive.grant(&mut job, Access::WriteIfPossible),
-        (false, None) => {}
+    let mut pod = match (prepares, &archive) {
+        (true, Some(_)) => target.grant(pod, Access::Write),
+        (true, None) => target.grant(pod, Access::Read),
+        (false, Some(archive)) => archive.grant(pod, Access::WriteIfPossible),
+        (false, None) => pod,
+    };
+    if let Some(archive) = &archive {
+        pod = pod.with_variable("KVS_RESTORE_ARCHIVE", &archive.location());
     }
-    let pod = &mut job["spec"]["template"]["spec"];
-    if let Some(archive) = archive {
-        let variable = json!({"name": "KVS_RESTORE_ARCHIVE", "value": archive.location()});
-        job::append(&mut pod["containers"][0]["env"], variable);
-    }
-    job::mount_data(pod, store, &member.pod());
+    let mut job = job::manifest(store, store.name(), pod);
+    job.metadata.name = Some(name(plan, member));
     job
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[test]
     fn a_job_gets_the_archive_unless_it_needs_another_volume_for_that() {
         let template = |target: &Value, step| {
-            let store = json!({"metadata": {"name": "orders"}, "spec": {"archive": {"target": target}}});
+            let store =
+                StoreObject::new(json!({"metadata": {"name": "orders"}, "spec": {"archive": {"target": target}}}));
             let plan = Plan { step, target: target.clone(), ..Plan::default() };
-            manifest(&"shop/orders".parse().unwrap(), &store, &plan, &members(&store)[1])["spec"]["template"].take()
+            json!(manifest(&"shop/orders".parse().unwrap(), &store, &plan, &members(&store)[1]))["spec"]["template"]
+                .take()
         };
         let with_bucket = template(&json!({"objectStorage": {"bucket": "shop"}}), Step::Swap);
         assert_eq!(with_bucket["spec"]["containers"][0]["env"][0]["value"], "s3://shop/orders");
         assert_eq!(with_bucket["metadata"]["labels"]["app.kubernetes.io/component"], "backup");
         let volume = json!({"persistentVolumeClaim": {"claimName": "archive"}});
-        assert_eq!(template(&volume, Step::Prepare)["spec"]["containers"][0]["volumeMounts"][0]["readOnly"], false);
+        assert_eq!(template(&volume, Step::Prepare)["spec"]["containers"][0]["volumeMounts"][0].get("readOnly"), None);
         assert_eq!(template(&volume, Step::Swap)["spec"]["volumes"][0]["name"], "data");
     }
 }

@@ -6,12 +6,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_protocol::kubernetes::in_place::{Plan, Step};
-use serde_json::Value;
+use kvs_protocol::names::EngineName;
+use kvs_resources::crd::ConditionType;
+use kvs_resources::reasons;
 
 use super::record;
 use crate::arguments::{RestoreFlags, time_left};
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, member_count, name_of, selector};
+use crate::connection::api_server::{Cluster, StoreObject, name_of};
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::kubernetes::backups::{Reader, default_image};
@@ -27,15 +29,18 @@ const RESTART_LIMIT: Duration = Duration::from_secs(5);
 pub(super) async fn find(
     cluster: &Cluster,
     id: &StoreName,
-    store: &Value,
+    store: &StoreObject,
     flags: &RestoreFlags,
 ) -> Result<(Plan, Vec<String>), Error> {
     let refuse = |cause: String| Err(ClusterError::WrongState(cause).into());
-    if store["spec"]["reconcilePolicy"] == "Paused" {
+    if store.is_paused() {
         return refuse(format!("{id} is paused, so the operator would not stop it; first `{}`", id.plugin("unpause")));
     }
-    if store["spec"]["engine"] == "sled" {
+    if store.spec.engine == EngineName::Sled {
         return refuse(format!("{id} has the engine sled, which does not support backups"));
+    }
+    if let [field, ..] = store.unreadable() {
+        return refuse(format!("spec.{field} of {id} has a value of a newer version; update kubectl kvs"));
     }
     let named = [&flags.from, &flags.until, &flags.target.path, &flags.from_store].into_iter().flatten();
     let asked = named.map(String::as_str).chain(flags.newest.then_some("newest")).collect::<Vec<_>>().join(" ");
@@ -55,14 +60,14 @@ pub(super) async fn find(
     }
     let nodes = nodes(cluster, id, store).await?;
     let image = default_image(cluster, store).await?;
-    let reader = Reader { cluster, store, image: image.as_str(), limit: flags.wait.limit_of_a_step() };
+    let reader = Reader { cluster, store, image: Some(&image), limit: flags.wait.limit_of_a_step() };
     let data = Data::find(&reader, id, flags).await?;
     let existing = shards::all(store).len();
-    if data.shards as usize > existing || data.shards > 1 && store["spec"]["shards"].is_null() {
+    if data.shards as usize > existing || data.shards > 1 && store.spec.shards.is_none() {
         return refuse(format!("the data has {0} shards; set spec.shards of {id} to {0} first", data.shards));
     }
     // The archiver may have reported meanwhile.
-    let store = &cluster.get(STORE, &id.name).await?;
+    let store = &cluster.store(&id.name).await?;
     let archive = usable_archive(cluster, store).await;
     let undo = undo(&data, cluster, id, store, archive.as_ref()).await;
     let mut lines = check(&data, cluster, id, store, &undo).await?;
@@ -80,7 +85,7 @@ pub(super) async fn find(
         target: target.to_spec(),
         flags,
         shards,
-        image,
+        image: image.into(),
         nodes,
         lacks_archive: archive.is_none(),
         has_swapped: has_swapped && earlier.is_some_and(|old| old.step != Step::Start),
@@ -97,37 +102,40 @@ pub(super) fn undo_advice(plan: &Plan) -> String {
 
 /// The node of each member. Refuses a store with a member that could not start again, because the restore needs the
 /// volumes of all members.
-pub(super) async fn nodes(cluster: &Cluster, id: &StoreName, store: &Value) -> Result<BTreeMap<String, String>, Error> {
+pub(super) async fn nodes(
+    cluster: &Cluster,
+    id: &StoreName,
+    store: &StoreObject,
+) -> Result<BTreeMap<String, String>, Error> {
     if let Some(earlier) = record::latest(store).filter(|earlier| earlier.stops_store()) {
         return Ok(earlier.plan.nodes);
     }
     let mut found = BTreeMap::new();
-    for shard in [id.clone()].into_iter().chain(shards::further(store, id)).filter(|_| !record::is_hibernated(store)) {
-        let own = cluster.get(STORE, &shard.name).await?;
-        for member in own["status"]["members"].as_array().into_iter().flatten().filter_map(|it| it["name"].as_str()) {
-            found.insert(member.to_owned(), node_of(cluster, id, &own, member).await?);
+    for shard in [id.clone()].into_iter().chain(shards::further(store, id)).filter(|_| !store.wants_hibernation()) {
+        let own = cluster.store(&shard.name).await?;
+        for member in &own.status.members {
+            found.insert(member.name.clone(), node_of(cluster, id, &own, &member.name).await?);
         }
     }
     Ok(found)
 }
 
-async fn node_of(cluster: &Cluster, id: &StoreName, shard: &Value, member: &str) -> Result<String, Error> {
+async fn node_of(cluster: &Cluster, id: &StoreName, shard: &StoreObject, member: &str) -> Result<String, Error> {
     let mut retry = Retry::new(RESTART_LIMIT);
     let cause = loop {
-        let cause =
-            match cluster.pods(&selector(shard, name_of(shard))).await?.iter().find(|pod| name_of(pod) == member) {
-                None => format!("it has no pod (see `{}`)", id.plugin("doctor")),
-                Some(pod) => match nodes::obstacle(cluster, pod).await {
-                    None => return Ok(pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned()),
-                    Some(cause) => cause,
-                },
-            };
+        let cause = match cluster.pods(&shard.selector()).await?.iter().find(|pod| name_of(pod) == member) {
+            None => format!("it has no pod (see `{}`)", id.plugin("doctor")),
+            Some(pod) => match nodes::obstacle(cluster, pod).await {
+                None => return Ok(pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned()),
+                Some(cause) => cause,
+            },
+        };
         if !retry.pause().await {
             break cause;
         }
     };
     let delete = id.kubectl(&format!("delete pvc/data-{member} pod/{member}"));
-    let has_copies = member_count(shard) > 1 && Condition::find(shard, "Available").is_some_and(|found| found.holds);
+    let has_copies = shard.member_count() > 1 && shard.has(ConditionType::Available);
     let replace = if has_copies { format!(", move the member to another node with `{delete}`") } else { String::new() };
     let advice = format!("make its node available again{replace}, or restore into a new store");
     let cause = format!("a restore in place needs every member, but {member} could not start again: {cause}");
@@ -135,21 +143,21 @@ async fn node_of(cluster: &Cluster, id: &StoreName, shard: &Value, member: &str)
 }
 
 /// The archive of a store, unless its condition says that it can't take the present data.
-async fn usable_archive(cluster: &Cluster, store: &Value) -> Option<Target> {
-    let found = Condition::find(store, "Archiving")?;
+async fn usable_archive(cluster: &Cluster, store: &StoreObject) -> Option<Target> {
+    let found = store.condition(reasons::ARCHIVING)?;
     let is_usable = match found.reason.as_str() {
         // Only the archive shows whether the standby has taken over.
         _ if standby::is_handed_over(store) => true,
-        "Hibernated" | "ArchiveLate" | "NoBase" => true,
+        reasons::HIBERNATED | reasons::ARCHIVE_LATE | reasons::NO_BASE => true,
         // After a restore, the archive is halted until it has a new base. The members report that base first.
-        "ArchiveHalted" => source::last_writes(cluster, store).await.is_none(),
+        reasons::ARCHIVE_HALTED => source::last_writes(cluster, store).await.is_none(),
         _ => found.holds,
     };
     Target::of_archive(store).filter(|_| is_usable)
 }
 
 /// Says which of the lost writes another restore can bring back.
-async fn undo(data: &Data, cluster: &Cluster, id: &StoreName, store: &Value, archive: Option<&Target>) -> String {
+async fn undo(data: &Data, cluster: &Cluster, id: &StoreName, store: &StoreObject, archive: Option<&Target>) -> String {
     let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
     let Some(archive) = archive else { return format!("the store has no current archive; {backup}") };
     let can_add = archive.is_bucket() || archive.is_beside(&data.target);
@@ -167,10 +175,10 @@ async fn check(
     data: &Data,
     cluster: &Cluster,
     id: &StoreName,
-    store: &Value,
+    store: &StoreObject,
     undo: &str,
 ) -> Result<Vec<String>, Error> {
-    let (members, mut keys) = (member_count(store), Some(0));
+    let (members, mut keys) = (store.member_count(), Some(0));
     for (_, shard) in shards::all(store) {
         let pods = (0..members).map(|member| format!("{shard}-{member}"));
         let statuses = join_all(pods.map(async |pod| Some((server_status(cluster, &pod).await.ok()?, pod)))).await;

@@ -1,39 +1,36 @@
 //! Reads and writes the record of a restore in place in its KvsStore.
 
 use kvs_protocol::kubernetes::in_place::{ANNOTATION, Plan, Restore, State, Step};
-use serde_json::{Value, json};
+use kvs_resources::crd::ConditionType;
+use serde_json::json;
 
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE};
+use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 
 /// The number of attempts to write the annotation. Each write of the status makes an attempt fail.
 const ATTEMPTS: u32 = 10;
 
 /// The latest restore of a store.
-pub(crate) fn latest(store: &Value) -> Option<Restore> {
-    let (annotation, noted) = (&store["metadata"]["annotations"][ANNOTATION], &store["status"]["restoreInPlace"]);
-    let noted = noted["plan"].as_str().zip(noted["state"].as_str());
-    let mut restore = Restore::of(annotation.as_str(), noted, is_hibernated(store))?;
+pub(crate) fn latest(store: &StoreObject) -> Option<Restore> {
+    let annotation = store.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION));
+    let noted = store.status.restore_in_place.as_ref().map(|noted| (noted.plan.as_str(), noted.state.as_str()));
+    let mut restore = Restore::of(annotation.map(String::as_str), noted, store.wants_hibernation())?;
     // An older operator does not record the end.
-    if restore.plan.step == Step::Start && Condition::find(store, "Available").is_some_and(|found| found.holds) {
+    if restore.plan.step == Step::Start && store.has(ConditionType::Available) {
         restore.state = State::Finished;
     }
     Some(restore)
 }
 
 /// The plan that a command can continue.
-pub(super) fn unfinished(store: &Value) -> Option<Plan> {
+pub(super) fn unfinished(store: &StoreObject) -> Option<Plan> {
     latest(store).filter(Restore::is_unfinished).map(|restore| restore.plan)
 }
 
-pub(super) fn is_hibernated(store: &Value) -> bool {
-    store["spec"]["desiredState"] == "Hibernated"
-}
-
 /// Fails until the status has the plan, so that the plan outlasts the annotation. An older operator keeps no copy.
-pub(super) fn confirmed(store: &Value, plan: &Plan) -> Result<(), String> {
-    match store["status"]["restoreInPlace"]["plan"].as_str().and_then(Plan::parse) {
+pub(super) fn confirmed(store: &StoreObject, plan: &Plan) -> Result<(), String> {
+    match store.status.restore_in_place.as_ref().and_then(|noted| Plan::parse(&noted.plan)) {
         Some(noted) if noted.id != plan.id || noted.step != plan.step => {
             Err("the operator has not read the last step yet (is it running?)".to_owned())
         }
@@ -50,7 +47,7 @@ pub(super) async fn replace(
 ) -> Result<bool, Error> {
     let mut attempts = 1..ATTEMPTS;
     loop {
-        let store = cluster.get(STORE, &id.name).await?;
+        let store = cluster.store(&id.name).await?;
         let counts = |it: &Restore| it.is_unfinished() || it.state == State::Finished && expected.is_some();
         if latest(&store).filter(counts).map(|restore| restore.plan).as_ref() != expected {
             return Ok(false);

@@ -4,14 +4,16 @@
 
 use std::collections::BTreeMap;
 
+use kvs_resources::crd::{ConditionType, Storage};
+use kvs_resources::{names, reasons};
 use serde_json::Value;
 
 use super::survey::{Member, Survey, is_gone};
 use super::wanted::{Wanted, bytes, class, request};
-use crate::connection::api_server::{Condition, name_of};
+use crate::connection::api_server::name_of;
 
 /// The reasons of `Degraded` that do not keep a new pod from starting.
-const HARMLESS_REASONS: [&str; 2] = ["VolumeFull", "ShardDegraded"];
+const HARMLESS_REASONS: [&str; 2] = [reasons::VOLUME_FULL, reasons::SHARD_DEGRADED];
 
 /// The work on one group.
 pub(super) struct Plan {
@@ -20,7 +22,7 @@ pub(super) struct Plan {
     pub(super) claims: BTreeMap<String, Value>,
     /// The description for the user.
     pub(super) lines: Vec<String>,
-    storage: Value,
+    storage: Storage,
 }
 
 /// What to do next. A number is the ordinal of a member.
@@ -56,17 +58,17 @@ impl Plan {
             chosen.iter().try_for_each(|member| survey.check_room(member))?;
         }
         Ok(Self {
-            store: name_of(store).to_owned(),
+            store: store.name().to_owned(),
             claims: chosen.iter().map(|it| (it.name.clone(), it.claim["metadata"]["uid"].clone())).collect(),
             lines: describe(survey, &chosen, new_class),
-            storage: survey.whole["spec"]["storage"].clone(),
+            storage: survey.whole.spec.storage.clone(),
         })
     }
 
     /// The next step, or the reason to give up.
     pub(super) fn next(&self, survey: &Survey) -> Result<Step, String> {
         survey.check_spec()?;
-        if survey.whole["spec"]["storage"] != self.storage {
+        if survey.whole.spec.storage != self.storage {
             return Err("spec.storage has changed; run the command again for a new plan".to_owned());
         }
         let is_new = |it: &&Member| self.claims.contains_key(&it.name) && !self.is_left(it) && it.has_volume();
@@ -114,7 +116,7 @@ impl Plan {
         if member.has_node() || member.pod.is_null() {
             survey.check_idle()?;
         }
-        let fault = Condition::find(&survey.store, "Degraded").filter(|degraded| degraded.holds);
+        let fault = survey.store.condition(ConditionType::Degraded).filter(|degraded| degraded.holds);
         match fault.filter(|fault| member.status.is_ok() && !HARMLESS_REASONS.contains(&fault.reason.as_str())) {
             Some(fault) => Err(fault.summary()),
             None => Ok(with_template(Step::DeleteClaim(ordinal))),
@@ -124,8 +126,8 @@ impl Plan {
 
 /// Fails until the first PVC has the annotations from which a recreated store reads what its volumes hold.
 fn check_annotations(Survey { store, members, .. }: &Survey) -> Result<(), String> {
-    let has = |name| members[0].claim["metadata"]["annotations"][format!("kvs.aryavarth.io/{name}")].is_string();
-    match has("members") && (has("restored") || store["status"]["restored"].is_null()) {
+    let has = |name: &str| members[0].claim["metadata"]["annotations"][name].is_string();
+    match has(names::MEMBERS) && (has(names::RESTORED) || store.status.restored.is_none()) {
         true => Ok(()),
         false => Err("the operator has not annotated the first PVC yet (is kvs-operator running?)".to_owned()),
     }
@@ -149,8 +151,8 @@ fn check_class(name: Option<&str>, classes: &[Value], members: &[Member]) -> Res
 }
 
 fn describe(survey: &Survey, chosen: &[&Member], new_class: Option<&str>) -> Vec<String> {
-    let (name, size) = (name_of(&survey.store), Wanted::of(&survey.store).size);
-    let volume = |size: &Value, class: Option<&str>| match (size.as_str(), class) {
+    let (name, size) = (survey.store.name(), Wanted::of(&survey.store).size);
+    let volume = |size: Option<&str>, class: Option<&str>| match (size, class) {
         (None, _) => "no volume".to_owned(),
         (Some(size), None) => format!("{size} of the default class"),
         (Some(size), Some("")) => format!("{size} without a class"),
@@ -166,7 +168,7 @@ fn describe(survey: &Survey, chosen: &[&Member], new_class: Option<&str>) -> Vec
                        with replicas: 5, it keeps serving";
         lines.extend((survey.members.len() == 3).then(|| caution.to_owned()));
     }
-    if bytes(size) > bytes(&survey.whole["spec"]["storage"]["size"]) {
+    if size.and_then(bytes) > bytes(&survey.whole.spec.storage.size) {
         lines.push(format!("note: {name} keeps its larger volumes; for smaller ones, lower spec.storage.growUpTo"));
     }
     lines.extend(survey.check_members(None).err().map(|cause| format!("not serving: {cause}")));

@@ -8,24 +8,24 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kvs_protocol::config::ADMIN_PORT;
-use kvs_protocol::status::{Replication, Role, Status};
+use kvs_protocol::status::{Role, Status};
+use kvs_resources::crd::{ConditionType, RolloutMode};
+use kvs_resources::group::View;
+use kvs_resources::{names, reasons};
 use serde_json::Value;
 
-use super::wanted::{Wanted, bytes};
+use super::wanted::Wanted;
 use crate::cluster::ClusterError;
-use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
+use crate::connection::api_server::{Cluster, StoreObject, is_pod_ready};
 use crate::kubernetes::collect::server_status;
-use crate::kubernetes::group::pod_at;
+use crate::kubernetes::group::view_of;
 use crate::kubernetes::{in_place, standby};
-
-/// A member has caught up if it is at most this many log entries behind the leader.
-const MAX_LAG: u64 = 100;
 
 /// One group. An object that does not exist is null.
 pub(super) struct Survey {
-    pub(super) store: Value,
+    pub(super) store: StoreObject,
     /// The store that this one is a shard of, or else the store itself.
-    pub(super) whole: Value,
+    pub(super) whole: StoreObject,
     pub(super) set: Value,
     pub(super) members: Vec<Member>,
 }
@@ -50,10 +50,10 @@ fn named(name: &str) -> ListParams {
 impl Member {
     async fn read(cluster: &Cluster, name: String) -> Result<Self, ClusterError> {
         let pod = cluster.list(cluster.api::<Pod>(), named(&name)).await?.pop().unwrap_or_default();
-        let mut claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}"))).await?;
+        let mut claims =
+            cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&names::claim_of_member(&name))).await?;
         let claim = claims.pop().unwrap_or_default();
-        let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
-        if is_gone(&pod) || !conditions.any(|it| it["type"] == "Ready" && it["status"] == "True") {
+        if !is_pod_ready(&pod) {
             return Ok(Self { name, pod, claim, status: Err("its pod is not ready".to_owned()) });
         }
         let status = server_status(cluster, &name).await;
@@ -78,33 +78,30 @@ impl Member {
         self.view().is_some_and(|view| view.role == Role::Leader)
     }
 
-    fn view(&self) -> Option<&Replication> {
-        self.status.as_ref().ok()?.replication.as_ref()
+    fn view(&self) -> Option<View> {
+        view_of(self.status.as_ref().ok()?)
     }
 
     /// Fails unless both the member and the leader report that the member votes and has the data.
-    fn check(&self, leader: Option<&Replication>) -> Result<(), &str> {
+    fn check(&self, leader: Option<&View>) -> Result<(), &str> {
         if !self.has_volume() {
             return Err(if is_gone(&self.claim) { "its PVC is being deleted" } else { "its PVC has no volume yet" });
         }
         self.status.as_ref().map_err(String::as_str)?;
         let leader = leader.ok_or("it has no leader")?;
-        let votes = |own: &Replication| own.role != Role::Learner && own.not_ready.is_none() && own.term == leader.term;
-        let lag = leader.voters().find(|it| pod_at(&it.address) == self.name).and_then(|it| it.missing_entries);
-        let is_reached = leader.unreachable.iter().all(|it| pod_at(&it.address) != self.name);
-        let has_data = self.view().is_some_and(votes) && is_reached && lag.is_some_and(|lag| lag <= MAX_LAG);
+        let has_data = self.view().is_some_and(|own| own.has_caught_up(&self.name, leader));
         if has_data { Ok(()) } else { Err("it has not caught up with the leader") }
     }
 }
 
 impl Survey {
     pub(super) async fn take(cluster: &Cluster, name: &str) -> Result<Self, ClusterError> {
-        let store = cluster.get(STORE, name).await?;
-        let whole = match store["spec"]["shardOf"]["name"].as_str() {
-            Some(whole) => cluster.get(STORE, whole).await?,
+        let store = cluster.store(name).await?;
+        let whole = match &store.spec.shard_of {
+            Some(whole) => cluster.store(&whole.name).await?,
             None => store.clone(),
         };
-        let members = (0..member_count(&store)).map(|ordinal| Member::read(cluster, format!("{name}-{ordinal}")));
+        let members = (0..store.member_count()).map(|ordinal| Member::read(cluster, format!("{name}-{ordinal}")));
         let members = try_join_all(members).await?;
         let set = cluster.list(cluster.api::<StatefulSet>(), named(name)).await?.pop().unwrap_or_default();
         Ok(Self { store, whole, set, members })
@@ -112,15 +109,18 @@ impl Survey {
 
     /// Fails if the user must change the store first.
     pub(super) fn check_spec(&self) -> Result<(), String> {
-        let spec = &self.store["spec"];
-        let is_refused = Condition::current(&self.whole, "SpecAccepted").is_ok_and(|accepted| !accepted.holds);
+        let spec = &self.store.spec;
+        let is_refused = self.whole.current(ConditionType::SpecAccepted).is_ok_and(|accepted| !accepted.holds);
         first_cause([
             (standby::is_handed_over(&self.store), "it was handed over, and serves no key"),
             (standby::name(&self.store).is_some(), "it is a standby; delete it with its PVC, and create it again"),
-            (spec["replicas"].as_u64() < Some(3), "its only member has the only copy; set spec.replicas to 3 first"),
-            (spec["desiredState"] == "Hibernated", "it is hibernated; resume it first"),
-            (spec["reconcilePolicy"] == "Paused", "it is paused; unpause it first"),
-            (spec["update"]["rollout"] == "Paused", "its rollout is paused; set spec.update.rollout to Active first"),
+            (spec.replicas < 3, "its only member has the only copy; set spec.replicas to 3 first"),
+            (self.store.wants_hibernation(), "it is hibernated; resume it first"),
+            (self.store.is_paused(), "it is paused; unpause it first"),
+            (
+                spec.update.rollout == RolloutMode::Paused,
+                "its rollout is paused; set spec.update.rollout to Active first",
+            ),
             (in_place::latest(&self.whole).is_some_and(|it| it.is_unfinished()), "finish its restore in place first"),
             (is_refused, "the operator refuses its spec; correct it first"),
         ])
@@ -128,7 +128,7 @@ impl Survey {
 
     /// Fails until the status and the StatefulSet reflect the spec.
     pub(super) fn check_processed(&self) -> Result<(), String> {
-        Condition::current(&self.whole, "Ready").and(Condition::current(&self.store, "Ready"))?;
+        self.whole.current(ConditionType::Ready).and(self.store.current(ConditionType::Ready))?;
         let storage = |store| (Wanted::of(store).class, Wanted::of(store).limit_bytes);
         let is_observed = self.set["status"]["observedGeneration"] == self.set["metadata"]["generation"];
         first_cause([
@@ -141,13 +141,13 @@ impl Survey {
     /// Fails while another operation changes the members.
     pub(super) fn check_idle(&self) -> Result<(), String> {
         let revision = &self.set["status"]["updateRevision"];
-        let is_outdated = |pod: &Value| pod["metadata"]["labels"]["controller-revision-hash"] != *revision;
-        let shards = &self.whole["status"]["shards"];
-        let moves = Condition::find(&self.whole, "Progressing").is_some_and(|it| it.reason == "MovingSlots");
+        let is_outdated = |pod: &Value| pod["metadata"]["labels"][names::REVISION] != *revision;
+        let slots_to_move = self.whole.status.shards.as_ref().and_then(|shards| shards.slots_to_move);
+        let moves = self.whole.has_reason(ConditionType::Progressing, reasons::MOVING_SLOTS);
         first_cause([
-            (self.set["spec"]["replicas"] != self.store["spec"]["replicas"], "it is being restored or scaled"),
+            (self.set["spec"]["replicas"] != self.store.spec.replicas, "it is being restored or scaled"),
             (self.members.iter().any(|it| !it.pod.is_null() && is_outdated(&it.pod)), "a rollout is in progress"),
-            (moves || shards["slotsToMove"].as_u64() > Some(0), "slots are moving between its shards"),
+            (moves || slots_to_move > Some(0), "slots are moving between its shards"),
         ])
     }
 
@@ -155,13 +155,15 @@ impl Survey {
     pub(super) fn check_members(&self, spared: Option<usize>) -> Result<(), String> {
         let leader = self.members.iter().filter(|it| it.is_leader()).filter_map(Member::view).max_by_key(|it| it.term);
         let mut needed = self.members.iter().enumerate().filter(|(ordinal, _)| Some(*ordinal) != spared);
-        needed.try_for_each(|(_, member)| member.check(leader).map_err(|cause| format!("{}: {cause}", member.name)))
+        needed.try_for_each(|(_, member)| {
+            member.check(leader.as_ref()).map_err(|cause| format!("{}: {cause}", member.name))
+        })
     }
 
     /// Fails if the new volume of a member would be too small.
     pub(super) fn check_room(&self, member: &Member) -> Result<(), String> {
         let reports = self.members.iter().flat_map(|member| &member.status);
-        let live_bytes = reports.filter_map(|status| bytes(status.statistics.get("liveBytes")?)).max();
+        let live_bytes = reports.filter_map(|status| status.statistics.get("liveBytes")?.as_u64()).max();
         Wanted::of(&self.store).check_room(&member.claim, live_bytes.unwrap_or(0))
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::step::{Plan, Step};
 use super::survey::{Member, Survey};
-use super::wanted::bytes;
+use crate::connection::api_server::StoreObject;
 
 fn claim(uid: &str, class: &str, size: &str) -> Value {
     let spec = json!({"storageClassName": class, "volumeName": uid, "resources": {"requests": {"storage": size}}});
@@ -27,6 +27,7 @@ fn group() -> Survey {
     });
     let set = json!({"spec": {"replicas": 3, "volumeClaimTemplates": [claim("", "new", "1024Mi")]}});
     let members = ["leader", "follower", "follower"].into_iter().enumerate().map(member).collect();
+    let store = StoreObject::example(store);
     Survey { whole: store.clone(), store, set, members }
 }
 
@@ -53,12 +54,12 @@ fn a_new_command_continues_or_refuses_in_each_state() {
         (|it| it.members[1..].iter_mut().for_each(|it| it.status = Err("down".into())), "Wait(\"orders-2: down"),
         (|it| it.members[1..].iter_mut().for_each(|it| it.claim = claim("2", "new", "1Gi")), "DeleteClaim(0)"),
         (|it| it.members.iter_mut().for_each(|it| it.claim = claim("2", "new", "1Gi")), "has not annotated"),
-        (|it| it.store["status"]["conditions"][1]["status"] = "True".into(), "Wait"),
-        (|it| it.store["status"]["storage"]["requested"] = "200Mi".into(), "100 MiB of data do not fit into 200Mi"),
-        (|it| it.store["spec"]["storage"]["storageClassName"] = "nwe".into(), "class nwe does not exist"),
-        (|it| it.store["spec"]["replicas"] = 1.into(), "restored or scaled"),
+        (|it| it.store.status.conditions[1].status = "True".into(), "Wait"),
+        (|it| it.store.set("status.storage.requested", "200Mi"), "100 MiB of data do not fit into 200Mi"),
+        (|it| it.store.set("spec.storage.storageClassName", "nwe"), "class nwe does not exist"),
+        (|it| it.store.spec.replicas = 1, "restored or scaled"),
         (|it| it.set["status"]["updateRevision"] = "next".into(), "a rollout is in progress; try again"),
-        (|it| it.whole["status"]["shards"] = json!({"slotsToMove": 1}), "slots are moving"),
+        (|it| it.whole.set("status.shards", json!({"count": 2, "active": 2, "slotsToMove": 1})), "slots are moving"),
     ];
     for (change, expected) in cases {
         let mut survey = group();
@@ -76,22 +77,15 @@ fn an_outdated_report_of_the_leader_is_no_proof_of_a_copy() {
     assert_eq!(plan.next(&survey), Ok(Step::DeleteClaim(2)));
     survey.members[1].status.as_mut().unwrap().replication.as_mut().unwrap().role = Role::Learner;
     assert!(matches!(plan.next(&survey), Ok(Step::Wait(_))));
-    survey.whole["spec"]["storage"]["storageClassName"] = "other".into();
+    survey.whole.set("spec.storage.storageClassName", "other");
     assert!(plan.next(&survey).unwrap_err().contains("spec.storage has changed"));
-}
-
-#[test]
-fn sizes_are_compared_by_value() {
-    for (one, other) in [("1.1Gi", json!("1181116006400m")), ("1e9", json!("1G")), ("1Ki", json!(1024))] {
-        assert_eq!(bytes(&json!(one)).unwrap(), bytes(&other).unwrap());
-    }
 }
 
 #[test]
 fn a_sealed_store_and_a_standby_are_refused() {
     let (mut sealed, mut standby) = (group(), group());
-    sealed.store["status"]["conditions"][1] = json!({"type": "Degraded", "status": "True", "reason": "HandedOver"});
-    standby.store["spec"]["bootstrap"]["standby"] = "west".into();
+    sealed.store.status.conditions[1].reason = "HandedOver".into();
+    standby.store.set("spec.bootstrap.standby", "west");
     assert!(sealed.check_spec().unwrap_err().contains("handed over"));
     assert!(standby.check_spec().unwrap_err().contains("is a standby"));
 }
