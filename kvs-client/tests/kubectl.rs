@@ -248,6 +248,32 @@ fn doctor_mentions_a_store_without_backups_and_stays_ok() {
 }
 
 #[test]
+fn doctor_finds_a_refused_restore_but_does_not_blame_a_missing_permission() {
+    let refusal = |code: u16| (code, json!({"kind": "Status", "code": code, "message": "the cause"}));
+    let admitted = || (201, json!({"metadata": {"name": "trial"}}));
+    for (job, pod, is_allowed, expected) in [
+        (admitted(), admitted(), true, None),
+        (admitted(), refusal(403), true, Some("1. RestoreRefused: ")),
+        (admitted(), refusal(422), true, Some("seen: dry run of a Pod: the cause")),
+        (refusal(422), admitted(), true, Some("spec.podTemplate.metadata.labels")),
+        (admitted(), refusal(403), false, None),
+        (refusal(403), admitted(), false, None),
+    ] {
+        let setup = Setup::new();
+        setup.cluster.state().store.as_mut().unwrap()["spec"] = json!({"archive": archive(), "image": "server"});
+        setup.cluster.state().objects.extend([
+            ("/jobs?&dryRun=All", job.0, job.1),
+            ("/pods?&dryRun=All", pod.0, pod.1),
+            ("/selfsubjectaccessreviews", 201, json!({"spec": {}, "status": {"allowed": is_allowed}})),
+        ]);
+        let outcome = setup.run("doctor orders");
+        assert_eq!(outcome.code, Some(if expected.is_some() { 8 } else { 0 }), "{outcome:?}");
+        assert!(outcome.text().contains(expected.unwrap_or("no problems found")), "{outcome:?}");
+        assert_eq!(outcome.text().contains("not checked: whether a restore could start"), !is_allowed, "{outcome:?}");
+    }
+}
+
+#[test]
 fn doctor_is_not_ok_if_it_could_not_read_the_pods_or_the_pvcs() {
     for part in ["/pods", "/persistentvolumeclaims"] {
         let setup = Setup::new();

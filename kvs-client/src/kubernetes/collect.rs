@@ -65,6 +65,8 @@ pub(super) struct Collected {
     pub(super) missing_secret: Result<Option<String>, String>,
     /// Whether the store has neither backups nor an archive; false if that could not be read.
     pub(super) lacks_backups: bool,
+    /// Why `doctor` could not make the dry runs of a restore.
+    pub(super) without_dry_runs: Option<String>,
 }
 
 /// The response from a running server's admin port.
@@ -121,7 +123,21 @@ impl Collected {
             part(limit, lacks_backups(cluster, name, &store)),
         );
         let (now, lacks_backups) = (Timestamp::now(), lacks_backups == Ok(true));
-        Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret, lacks_backups }
+        Self {
+            now,
+            store,
+            pods,
+            pvcs,
+            events,
+            classes,
+            crd,
+            operators,
+            leases,
+            servers,
+            missing_secret,
+            lacks_backups,
+            without_dry_runs: None,
+        }
     }
 
     /// Returns `(file name in a report, name in messages, part)` for each `Part`.
@@ -148,7 +164,12 @@ impl Collected {
         let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
         let causes = self.servers.iter().filter_map(|server| server.as_ref().err());
         let secret = self.missing_secret.as_ref().err().map(|cause| ("the Secret of the members", cause.as_str()));
-        parts.chain(causes.map(|cause| ("a server's status and metrics", cause.as_str()))).chain(secret).collect()
+        let restore = self.without_dry_runs.as_deref().map(|cause| ("whether a restore could start", cause));
+        parts
+            .chain(causes.map(|cause| ("a server's status and metrics", cause.as_str())))
+            .chain(secret)
+            .chain(restore)
+            .collect()
     }
 }
 
@@ -192,7 +213,7 @@ async fn read_status(cluster: &Cluster, pod: &str) -> Result<(Status, Value), Cl
 }
 
 /// Runs `work` with a time limit, and converts an error to a message.
-async fn part<T>(limit: Duration, work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
+pub(super) async fn part<T>(limit: Duration, work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
     match timeout(limit, work).await {
         Ok(result) => result.map_err(|error| error.short()),
         Err(_elapsed) => Err(format!("no response within {} s", limit.as_secs())),

@@ -7,6 +7,7 @@
 //! Objects that could not be read are listed. A store is healthy only if all its pods, PVCs and servers were read.
 //! Messages are printed and never parsed: decisions depend on reasons and fields.
 
+mod admission;
 mod crd;
 mod members;
 mod operator;
@@ -23,7 +24,7 @@ use kvs_resources::crd::ConditionType;
 use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
-use super::collect::{Collected, PART_LIMIT};
+use super::collect::{Collected, PART_LIMIT, part};
 use super::finding::Finding;
 use super::shards::further;
 use super::{in_place, standby};
@@ -305,7 +306,9 @@ async fn examine(
     let store = cluster.store(&id.name).await?;
     let others = if is_stopped(&store) { Vec::new() } else { further(&store, id) };
     let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name, limit)));
-    let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store, limit), read);
+    let dry_runs = part(limit, admission::find(cluster, id, &store));
+    let (mut collected, read, refusal) =
+        tokio::join!(Collected::around(cluster, &id.name, store.clone(), limit), read, dry_runs);
     let (mut findings, mut gap) = (diagnose(&collected, id), collected.essential_gap().cloned());
     for (shard, of_shard) in others.iter().zip(read) {
         match of_shard {
@@ -316,6 +319,10 @@ async fn examine(
             }
             Err(error) => gap = gap.or_else(|| Some(format!("{shard}: {error}"))),
         }
+    }
+    match refusal {
+        Ok(refusal) => findings.extend(refusal),
+        Err(cause) => collected.without_dry_runs = Some(cause),
     }
     Ok((collected, findings, gap))
 }

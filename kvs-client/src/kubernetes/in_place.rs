@@ -30,6 +30,7 @@ use crate::escape;
 use crate::output::{self, Output, print_info};
 
 use jobs::Ending;
+pub(super) use jobs::trial_job;
 pub(super) use record::latest;
 
 /// Prints the plan and, if the user agrees, carries it out.

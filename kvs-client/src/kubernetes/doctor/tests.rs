@@ -32,6 +32,7 @@ fn healthy() -> Collected {
         servers: vec![Ok(Server { pod: "orders-0".into(), ..Server::default() })],
         missing_secret: Ok(None),
         lacks_backups: false,
+        without_dry_runs: None,
     }
 }
 

@@ -72,7 +72,9 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
         }
     }
     for member in chosen {
-        jobs.push((Job::create_once(cluster, &manifest(id, store, plan, &member)).await?, member));
+        // A quota has room for the stopped members. The Job of a removed member only sets files aside.
+        let size = if u64::from(member.number) < count { Size::Member } else { Size::Small };
+        jobs.push((Job::create_once(cluster, &manifest(id, store, plan, &member, size)).await?, member));
     }
     let mounts_backup = plan.step == Step::Prepare && !Target::of_spec(&plan.target).is_bucket();
     let mut without_node_since = BTreeMap::new();
@@ -110,6 +112,18 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
         Ok(progress.map_or(Ok(Ending::Done), Err))
     };
     cluster.wait_for("the Jobs of the restore are done", LIMIT, &id.kubectl("get jobs"), poll).await
+}
+
+/// The first Job of a restore from `target`, for a dry run. It is small, because the real one takes the place of a
+/// stopped member in a quota.
+pub(in crate::kubernetes) fn trial_job(
+    id: &StoreName,
+    store: &StoreObject,
+    target: &Target,
+    image: &str,
+) -> batch::Job {
+    let plan = Plan { id: "trial".to_owned(), target: target.to_spec(), image: image.into(), ..Plan::default() };
+    manifest(id, store, &plan, &Member { shard: 0, store: id.name.clone(), number: 0 }, Size::Small)
 }
 
 /// Deletes the Jobs of the plan's step.
@@ -152,15 +166,13 @@ fn name(plan: &Plan, member: &Member) -> String {
     format!("kvs-restore-{}-{}-{}-{}", plan.id, word(plan, member), member.shard, member.number)
 }
 
-fn manifest(id: &StoreName, store: &StoreObject, plan: &Plan, member: &Member) -> batch::Job {
+fn manifest(id: &StoreName, store: &StoreObject, plan: &Plan, member: &Member, size: Size) -> batch::Job {
     let (target, shard) = (Target::of_spec(&plan.target), format!("--shard={}", member.shard));
     let (from, owner) =
         (target.location(), name_on_volumes(store, &StoreName { name: member.store.clone(), ..id.clone() }));
     let mut command = vec!["/kvs-server", "restore", "--replace", "--only", word(plan, member), "--from", &from];
     command.extend(["--data-dir", DATA_DIRECTORY, "--store", &owner, "--termination-log", TERMINATION_LOG]);
     command.extend(plan.flags.iter().map(String::as_str).chain(store.spec.shards.is_some().then_some(&shard[..])));
-    // A quota has room for the stopped members. The Job of a removed member only sets files aside.
-    let size = if u64::from(member.number) < store.member_count() { Size::Member } else { Size::Small };
     let member_pod = member.pod();
     let image = plan.image.as_str().unwrap_or_default();
     let pod = job::pod(store, CONTAINER, image, &command, size).on_volume_of(&member_pod);
@@ -193,7 +205,7 @@ mod tests {
             let store =
                 StoreObject::new(json!({"metadata": {"name": "orders"}, "spec": {"archive": {"target": target}}}));
             let plan = Plan { step, target: target.clone(), ..Plan::default() };
-            json!(manifest(&"shop/orders".parse().unwrap(), &store, &plan, &members(&store)[1]))["spec"]["template"]
+            json!(manifest(&"shop/orders".parse().unwrap(), &store, &plan, &members(&store)[1], Size::Member))["spec"]["template"]
                 .take()
         };
         let with_bucket = template(&json!({"objectStorage": {"bucket": "shop"}}), Step::Swap);
