@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kvs_protocol::names::EngineName;
-use kvs_resources::crd::ConditionType;
+use kvs_resources::crd::{ConditionType, Warning};
 use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
@@ -79,10 +79,15 @@ pub(super) fn from_status(store: &StoreObject, id: &StoreName) -> Vec<Finding> {
 
 /// Converts the conditions that report a problem to findings.
 fn reported(store: &StoreObject, id: &StoreName) -> Vec<Finding> {
-    [degraded(store, id).or_else(|| restoring(store, id)), refused_spec(store, id), archive(store, id)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        degraded(store, id).or_else(|| restoring(store, id)),
+        refused_spec(store, id),
+        open_to_network(store, id),
+        archive(store, id),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Whether a store with several members has failed to serve, although it should.
@@ -248,36 +253,34 @@ fn create_certificate(store: &StoreObject, id: &StoreName) -> String {
     }
 }
 
-/// Detects a spec that the operator rejects, can't fulfil, or accepts with a security warning.
+/// Detects a spec that the operator rejects or can't fulfil.
 fn refused_spec(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let accepted =
         store.condition(ConditionType::SpecAccepted).filter(|accepted| !accepted.holds && !accepted.message.is_empty());
     let resized =
         || store.condition(ConditionType::StorageResized).filter(|resized| resized.reason == reasons::GROWTH_REFUSED);
-    let warning = || {
-        store
-            .condition(ConditionType::ConfigurationWarning)
-            .filter(|warning| warning.reason == reasons::OPEN_TO_NETWORK)
-    };
-    let condition = accepted.or_else(resized).or_else(warning)?;
+    let condition = accepted.or_else(resized)?;
     Some(Finding::new(&condition.reason, condition.message.clone(), condition.summary(), id.kubectl_on(EDIT)))
+}
+
+fn open_to_network(store: &StoreObject, id: &StoreName) -> Option<Finding> {
+    let Warning { reason, message } = store.warning(reasons::OPEN_TO_NETWORK)?;
+    Some(Finding::new(&reason, &message, format!("{reason}: {message}"), id.kubectl_on(EDIT)))
 }
 
 /// Detects members that share a node, or a zone although the spec spreads them across zones. Otherwise a shared zone is
 /// only a warning in the status, because many clusters have fewer than three zones.
 fn shared_majority(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let needs_zones = store.spec.scheduling.topology_key == names::ZONE;
-    let warning = store.condition(ConditionType::ConfigurationWarning)?;
+    let in_one_zone = store.warning(reasons::MAJORITY_IN_ONE_ZONE).filter(|_| needs_zones);
+    let warning = store.warning(reasons::MAJORITY_ON_ONE_NODE).or(in_one_zone)?;
     let evidence = format!("condition ConfigurationWarning: {}", warning.reason);
-    (warning.reason == reasons::MAJORITY_ON_ONE_NODE || warning.reason == reasons::MAJORITY_IN_ONE_ZONE && needs_zones)
-        .then(|| Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
+    Some(Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
 }
 
 /// Detects volumes of another class or size than the spec asks for.
 fn other_volumes(store: &StoreObject, id: &StoreName) -> Option<Finding> {
-    let warning = store
-        .condition(ConditionType::ConfigurationWarning)
-        .filter(|warning| warning.reason == reasons::VOLUMES_DIFFER)?;
+    let warning = store.warning(reasons::VOLUMES_DIFFER)?;
     if standby::is_handed_over(store) {
         return None;
     }
@@ -346,6 +349,10 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
     if let Some(hint) = hint(&collected) {
         object["hints"] = json!([hint]);
     }
+    let warnings = collected.store.warnings();
+    if !warnings.is_empty() {
+        object["warnings"] = json!(warnings);
+    }
     output.report(&text, &object)?;
     // For a hibernated or paused store, `doctor` also exits with `FOUND`, because scripts use the exit code to check
     // whether the store serves requests.
@@ -364,7 +371,10 @@ fn hint(collected: &Collected) -> Option<String> {
 
 /// The findings as text.
 pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) -> String {
+    let mut warnings = collected.store.warnings();
+    warnings.retain(|warning| findings.iter().all(|finding| finding.cause != warning.reason));
     let mut lines = vec![match findings {
+        [] if !warnings.is_empty() => format!("{id}: no problems found, but read the warnings below"),
         [] if collected.unknown().is_empty() => format!("{id}: no problems found"),
         [] => format!("{id}: no problems found in the store itself, but other checks were left out"),
         [first] => format!("{id}: {}", first.description),
@@ -374,6 +384,9 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("{}. {cause}: {description}", number + 1));
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
+    }
+    for Warning { reason, message } in warnings {
+        lines.push(format!("warning: {reason}: {message}"));
     }
     let archiving = collected.store.condition(reasons::ARCHIVING).filter(|archiving| archiving.holds);
     lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));

@@ -85,6 +85,9 @@ pub(super) fn text(store: &StoreObject, id: &StoreName) -> String {
         let age = if known.is_current { "" } else { " (of an older spec)" };
         lines.push(format!("{:<21}{:<8}{}{age}", condition.type_, condition.status, known.summary()));
     }
+    for warning in store.warnings() {
+        lines.push(format!("warning  {}: {}", warning.reason, warning.message));
+    }
     lines.push(format!("next: {}", next(store, id)));
     // The status can contain untrusted text, because other programs can write to it.
     escape::join(&lines)

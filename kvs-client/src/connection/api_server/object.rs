@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kvs_resources::crd::{
     ConditionType, DesiredState, KvsBackupScheduleSpec, KvsBackupScheduleStatus, KvsBackupSpec, KvsBackupStatus,
-    KvsStoreSpec, KvsStoreStatus, ReconcilePolicy,
+    KvsStoreSpec, KvsStoreStatus, ReconcilePolicy, Warning,
 };
 use kvs_resources::names;
 use serde::Serialize;
@@ -128,6 +128,17 @@ impl StoreObject {
     pub(crate) fn ready(&self) -> Result<Condition, String> {
         let ready = self.current(ConditionType::Ready)?;
         if ready.holds { Ok(ready) } else { Err(ready.summary()) }
+    }
+
+    /// The warnings about the spec. An older operator reports all of them in one condition.
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        let condition = self.condition(ConditionType::ConfigurationWarning).filter(|found| found.holds);
+        let combined = condition.map(|Condition { reason, message, .. }| Warning { reason, message });
+        self.status.warnings.clone().unwrap_or_else(|| Vec::from_iter(combined))
+    }
+
+    pub(crate) fn warning(&self, reason: &str) -> Option<Warning> {
+        self.warnings().into_iter().find(|warning| warning.reason == reason)
     }
 
     pub(crate) fn wants_hibernation(&self) -> bool {

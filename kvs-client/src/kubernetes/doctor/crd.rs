@@ -3,7 +3,6 @@
 //! The installed CRD is compared with the CRD that is compiled into this client. That comparison is skipped if the
 //! operator has a different version from the client.
 
-use kvs_resources::crd::ConditionType;
 use kvs_resources::reasons;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -22,10 +21,9 @@ pub(super) fn find(collected: &Collected) -> Option<Finding> {
     let installed = collected.crd.iter().flatten().next();
     let is_comparable = version.is_none_or(|version| version == env!("CARGO_PKG_VERSION"));
     let missing = installed.filter(|_| is_comparable).and_then(|installed| missing_field(&own()?, installed));
-    let warning = collected.store.condition(ConditionType::ConfigurationWarning);
     let evidence = match missing {
         Some(field) => format!("the installed CRD of KvsStore has no {field}"),
-        None => warning.filter(|warning| warning.reason == reasons::DEFINITION_OLD)?.message,
+        None => collected.store.warning(reasons::DEFINITION_OLD)?.message,
     };
     let description = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
     let text = |field: &str| operator.and_then(|operator| operator["metadata"][field].as_str());

@@ -426,3 +426,16 @@ fn a_halted_archive_and_former_data_are_findings() {
         assert_eq!(causes(&collected), [reason]);
     }
 }
+
+#[test]
+fn each_warning_is_shown_and_none_hides_another() {
+    let mut collected = healthy();
+    set(&mut collected, "ConfigurationWarning", "True", "TokenInTheClear", "first; second");
+    let shown = text(&collected, &[], &id());
+    assert!(shown.contains("warnings below\nwarning: TokenInTheClear: first; second"), "{shown}");
+    let warning = |reason: &str| json!({"reason": reason, "message": "words"});
+    collected.store.set("status.warnings", ["TokenInTheClear", "MajorityOnOneNode"].map(warning));
+    assert_eq!(causes(&collected), ["MajorityOnOneNode"]);
+    assert!(text(&collected, &find(&collected), &id()).contains("warning: TokenInTheClear: words"));
+    assert_eq!(crate::kubernetes::status::text(&collected.store, &id()).matches("\nwarning  ").count(), 2);
+}
