@@ -153,6 +153,20 @@ fn a_change_is_one_patch_and_waits_for_its_condition() {
 }
 
 #[test]
+fn hibernate_warns_if_the_archive_lacks_writes() {
+    for (reason, warns) in [("Hibernated", false), ("ArchiveLate", true)] {
+        let setup = Setup::new();
+        setup.hibernate();
+        setup.cluster.state().store.as_mut().unwrap()["status"]["conditions"] = json!([
+            condition("Available", "False", "Hibernated", ""),
+            condition("Archiving", "False", reason, "7 writes")
+        ]);
+        let outcome = setup.run("hibernate orders");
+        assert_eq!((outcome.code, outcome.errors.contains("7 writes")), (Some(0), warns), "{outcome:?}");
+    }
+}
+
+#[test]
 fn waiting_times_out_and_no_wait_skips_it() {
     let setup = Setup::new();
     let outcome = setup.run("hibernate orders --wait 1");
@@ -517,6 +531,16 @@ fn backups_lists_a_bucket_or_names_the_cause_and_deletes_its_job() {
     assert_eq!(paths, ["PATH", "orders/monday", "orders/tuesday"], "{outcome:?}");
     Setup::new().run("backups").assert_fails_naming(2, &["--claim", "--bucket"]);
     Setup::new().run("backups --bucket shop").assert_fails_naming(2, &["--secret"]);
+}
+
+#[test]
+fn a_listing_without_a_node_names_the_cause_before_its_deadline() {
+    let setup = with_listing(0, "");
+    let pending = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "a taint"});
+    let pod = json!({"metadata": {"name": "p"}, "status": {"conditions": [pending]}});
+    setup.cluster.state().objects.insert(0, ("job-name", 200, list("PodList", &json!([pod]))));
+    setup.run(&format!("backups orders {BUCKET} --image server --wait 1")).assert_fails_naming(5, &["a taint"]);
+    assert!(setup.writes()[0].1["spec"]["activeDeadlineSeconds"].as_u64() > Some(10));
 }
 
 #[test]

@@ -39,6 +39,9 @@ const CONTAINER: &str = "backups";
 /// The exit code of a program that does not have the command.
 const USAGE_EXIT_CODE: i64 = 2;
 
+/// A Job outlives the wait by this time. Otherwise Kubernetes would delete a pod that can't start, and with it the cause.
+const DEADLINE_MARGIN: Duration = Duration::from_secs(60);
+
 /// A complete backup, as `kvs-client backups` prints it.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -231,7 +234,7 @@ pub(super) fn manifest(
     }
     let mut job = job::manifest(store, "kvs-backups-", pod);
     // If this program is killed, Kubernetes ends the Job.
-    job.spec.get_or_insert_default().active_deadline_seconds = limit.as_secs().try_into().ok();
+    job.spec.get_or_insert_default().active_deadline_seconds = (limit + DEADLINE_MARGIN).as_secs().try_into().ok();
     job
 }
 
@@ -258,7 +261,7 @@ async fn read(cluster: &Cluster, job: &Job<'_>, target: &Target, limit: Duration
     let failed = |cause: &str| ClusterError::WrongState(format!("cannot list {}: {cause}", target.describe()));
     let poll = async || match job.state().await? {
         State::InProgress(state) | State::NoNode(state) => Ok(Err(state)),
-        State::Blocked(cause) | State::Failed(cause) => Err(failed(&cause).into()),
+        State::Refused(cause) | State::Blocked(cause) | State::Failed(cause) => Err(failed(&cause).into()),
         State::Ended { pod, exit_code: 0, .. } => Ok(Ok(pod)),
         State::Ended { message, .. } if let Some(text) = refusal_in(&message) => {
             Err(ClusterError::WrongState(text.replace(&target.location(), &target.describe())).into())

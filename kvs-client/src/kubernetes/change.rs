@@ -13,7 +13,8 @@ use crate::arguments::ChangeFlags;
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
-use crate::output::Output;
+use crate::escape;
+use crate::output::{Output, print_info};
 
 /// One of the four commands.
 pub(super) struct Change {
@@ -80,8 +81,17 @@ impl Change {
             return output.report(&text, &object(is_done));
         };
         let (awaited, next) = (format!("{id} {done}"), id.plugin("status"));
-        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.store(name).await?))).await?;
-        output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object(true))
+        let poll = async || {
+            let store = cluster.store(name).await?;
+            Ok(self.is_done(&store).map(|()| store))
+        };
+        let store = cluster.wait_for(&awaited, limit, &next, poll).await?;
+        let mut object = object(true);
+        if let Some(warning) = unarchived_writes(&store, id) {
+            print_info(&escape::line(&format!("warning: {warning}")));
+            object["warning"] = warning.into();
+        }
+        output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object)
     }
 
     fn is_in_spec(&self, store: &StoreObject) -> bool {
@@ -98,6 +108,13 @@ impl Change {
         // The message of the Ready condition says what to do.
         Err(store.current(ConditionType::Ready).unwrap_or(found).summary())
     }
+}
+
+/// What the archive of a hibernated store lacks.
+fn unarchived_writes(store: &StoreObject, id: &StoreName) -> Option<String> {
+    let late = store.condition(reasons::ARCHIVING).filter(|found| found.reason == reasons::ARCHIVE_LATE)?;
+    let advice = format!("keep the volumes, or run `{}` and let the archive catch up", id.plugin("resume"));
+    store.wants_hibernation().then(|| format!("the archive does not have every write ({}); {advice}", late.message))
 }
 
 #[cfg(test)]

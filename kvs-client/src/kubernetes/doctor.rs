@@ -5,9 +5,10 @@
 //!
 //! Invariants: [`diagnose`] and [`from_status`] do no I/O. Each finding has evidence and the next command to type.
 //! Objects that could not be read are listed. A store is healthy only if all its pods, PVCs and servers were read.
-//! Messages are printed and never parsed: decisions depend on reasons and fields.
+//! A verdict depends on reasons and fields. The words of a message choose at most the next command.
 
 mod admission;
+mod archive;
 mod crd;
 mod members;
 mod operator;
@@ -57,6 +58,7 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
         faults.extend(members::find(collected, id));
     }
     faults.extend(reported);
+    archive::name_restore(&mut faults, collected, id);
     let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
     let findings = in_order(store, id, management, faults);
     let findings = if findings.is_empty() {
@@ -83,7 +85,7 @@ fn reported(store: &StoreObject, id: &StoreName) -> Vec<Finding> {
         degraded(store, id).or_else(|| restoring(store, id)),
         refused_spec(store, id),
         open_to_network(store, id),
-        archive(store, id),
+        archive::find(store, id),
     ]
     .into_iter()
     .flatten()
@@ -109,22 +111,6 @@ fn restoring(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let restore = in_place::latest(store).filter(|restore| restore.is_unfinished())?;
     let description = restore.plan.problem.as_deref().unwrap_or("a restore in place is running, or was interrupted");
     Some(Finding::new(reasons::RESTORING_IN_PLACE, description, restore.summary(), in_place::continuation(id)))
-}
-
-/// Detects an archive that does not keep up with a store that serves, or that has other data than the store.
-fn archive(store: &StoreObject, id: &StoreName) -> Option<Finding> {
-    let archiving =
-        store.condition(reasons::ARCHIVING).filter(|found| !found.holds || found.reason == reasons::STORE_REPLACED)?;
-    store.condition(ConditionType::Available).filter(|available| available.holds || standby::is_handed_over(store))?;
-    let next = match archiving.reason.as_str() {
-        reasons::STORE_REPLACED | reasons::ARCHIVE_HALTED => id.plugin("backups"),
-        // The condition Degraded has this reason too.
-        reasons::HANDED_OVER => return None,
-        reasons::TOKEN_UNUSABLE => create_token(store, id),
-        _ => id.kubectl(&format!("logs deployment/{}", names::archiver(&id.name))),
-    };
-    let evidence = format!("condition Archiving: {}", archiving.reason);
-    Some(Finding::new(&archiving.reason, &archiving.message, evidence, next))
 }
 
 /// Orders the findings. `management` holds the findings that explain why the operator is not applying the spec, such as
@@ -174,6 +160,9 @@ fn degraded(store: &StoreObject, id: &StoreName) -> Option<Finding> {
         }
         reasons::BACKUP_DAMAGED => (reason, id.kubectl("get kvsbackups")),
         reasons::HANDED_OVER => (reason, id.plugin("backups")),
+        reasons::BACKUP_AMBIGUOUS | reasons::TIME_NOT_ARCHIVED if archive::restores_if_empty(store) => {
+            (reason, id.plugin("backups"))
+        }
         reasons::STANDBY_LATE | reasons::STANDBY_FAILING => {
             (reason, id.kubectl(&format!("logs {}-0 --container kvs-restore", id.name)))
         }

@@ -49,6 +49,8 @@ pub(super) enum State {
     InProgress(String),
     /// The pod finds no node, or its node does not respond.
     NoNode(String),
+    /// The API server refuses the pod. Kubernetes tries again.
+    Refused(String),
     /// The pod can't start without a user's action.
     Blocked(String),
     /// The Job failed before its container exited.
@@ -181,10 +183,12 @@ impl<'a> Job<'a> {
                 state => state,
             },
             None if has_failed || status.succeeded > Some(0) => State::Failed(POD_DELETED.to_owned()),
-            None => self.refusal().await.map_or_else(|| State::InProgress("it has no pod".to_owned()), State::Blocked),
+            None => self.refusal().await.map_or_else(|| State::InProgress("it has no pod".to_owned()), State::Refused),
         };
         Ok(match state {
-            State::InProgress(cause) | State::NoNode(cause) | State::Blocked(cause) if has_failed => {
+            State::InProgress(cause) | State::NoNode(cause) | State::Refused(cause) | State::Blocked(cause)
+                if has_failed =>
+            {
                 State::Failed(cause)
             }
             state => state,
@@ -196,7 +200,7 @@ impl<'a> Job<'a> {
         let fields = format!("involvedObject.name={},reason=FailedCreate", self.name);
         let events =
             self.cluster.list(self.cluster.api::<Event>(), ListParams::default().fields(&fields)).await.ok()?;
-        events.last()?["message"].as_str().map(str::to_owned)
+        Some(format!("{}; {ADMISSION_ADVICE}", events.last()?["message"].as_str()?))
     }
 
     /// Deletes the Job with its pod.

@@ -112,7 +112,9 @@ async fn run_job(cluster: &Cluster, id: &StoreName, manifest: batch::Job, limit:
     let poll = async || match job.state().await? {
         State::Ended { message, .. } => Ok(Ok(message)),
         State::Failed(cause) => Err(failed(&cause).into()),
-        State::InProgress(state) | State::NoNode(state) | State::Blocked(state) => Ok(Err(state)),
+        State::InProgress(state) | State::NoNode(state) | State::Refused(state) | State::Blocked(state) => {
+            Ok(Err(state))
+        }
     };
     let message = cluster.wait_for(&format!("Job {name} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);

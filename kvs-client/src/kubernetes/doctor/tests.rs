@@ -439,3 +439,18 @@ fn each_warning_is_shown_and_none_hides_another() {
     assert!(text(&collected, &find(&collected), &id()).contains("warning: TokenInTheClear: words"));
     assert_eq!(crate::kubernetes::status::text(&collected.store, &id()).matches("\nwarning  ").count(), 2);
 }
+
+#[test]
+fn the_next_command_fits_the_fault_of_the_archive() {
+    let mut collected = healthy();
+    set(&mut collected, "Available", "True", "Serving", "");
+    set(&mut collected, "Archiving", "False", "NoBase", "The archiver's pod finds no node");
+    assert!(find(&collected)[0].next.contains("describe replicasets,pods"));
+
+    set(&mut collected, "Archiving", "True", "StoreReplaced", "");
+    let report = json!({"role": "leader", "members": [], "leader": "orders-0", "archive": {"formerDataMs": 1_001}});
+    collected.servers.iter_mut().flatten().next().unwrap().status.replication = from_value(report).unwrap();
+    let replaced = find(&collected).remove(0);
+    assert!(replaced.description.contains("archive.restoreIfEmpty"), "{replaced:?}");
+    assert!(replaced.next.ends_with("--in-place --until latest@1970-01-01T00:00:01.001Z"), "{replaced:?}");
+}

@@ -24,7 +24,8 @@ use crate::kubernetes::target::Target;
 
 /// The store is down meanwhile, so the command does not give up on a Job that still works.
 const LIMIT: Duration = Duration::from_hours(24);
-/// The pod of a member has just left its node, so a Job that finds no node in this time will never find one.
+/// The pod of a member has just left its node, so a Job that finds no node in this time will never find one. A quota
+/// counts the stopped pod for a moment, so a refused Job gets the same time.
 const SCHEDULING_LIMIT: Duration = Duration::from_secs(15);
 /// The largest number of members that a group can have had.
 const MAX_MEMBERS: u32 = 5;
@@ -77,14 +78,14 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
         jobs.push((Job::create_once(cluster, &manifest(id, store, plan, &member, size)).await?, member));
     }
     let mounts_backup = plan.step == Step::Prepare && !Target::of_spec(&plan.target).is_bucket();
-    let mut without_node_since = BTreeMap::new();
+    let mut waiting_since = BTreeMap::new();
     let poll = async || {
         if record::unfinished(&cluster.store(&id.name).await?).as_ref() != Some(plan) {
             return Ok(Ok(Ending::Outdated));
         }
         let mut progress = None;
         for (job, member) in &jobs {
-            let mut waited = || without_node_since.entry(member.pod()).or_insert_with(Instant::now).elapsed();
+            let mut waited = || waiting_since.entry(member.pod()).or_insert_with(Instant::now).elapsed();
             let cause = match job.state().await? {
                 State::Ended { exit_code: 0, .. } => continue,
                 State::NoNode(state) if waited() > SCHEDULING_LIMIT => {
@@ -97,7 +98,8 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
                     };
                     format!("no node can run Job {} ({state}); {advice}", job.name)
                 }
-                State::InProgress(state) | State::NoNode(state) => {
+                State::Refused(cause) if waited() > SCHEDULING_LIMIT => cause,
+                State::InProgress(state) | State::NoNode(state) | State::Refused(state) => {
                     progress.get_or_insert_with(|| format!("Job {}: {state}", job.name));
                     continue;
                 }
