@@ -628,6 +628,11 @@ fn a_restore_in_place_refuses_a_member_that_could_not_start_again() {
         setup.cluster.state().store.as_mut().unwrap()["status"]["members"] = json!([{"name": "orders-0"}]);
         setup.cluster.state().pods[0]["spec"] = json!({"containers": [], "nodeName": name});
         setup.cluster.state().objects.push(("/nodes/a", 200, node));
+        setup.cluster.state().objects.push((
+            "/log?",
+            500,
+            json!({"kind": "Status", "code": 500, "message": "no route"}),
+        ));
         setup
             .run("restore orders --in-place --yes")
             .assert_fails_naming(8, &["orders-0", words, "nothing was stopped"]);
@@ -637,9 +642,48 @@ fn a_restore_in_place_refuses_a_member_that_could_not_start_again() {
         for case in [
             (Some("a"), cordoned, "a takes no new"),
             (Some("a"), silent, "a is not ready"),
+            (Some("a"), json!({}), "a does not respond"),
             (None, json!({}), "no node"),
         ] {
             scope.spawn(move || refuses(case));
         }
     });
+}
+
+#[test]
+fn a_restore_in_place_plans_for_a_member_that_waits_in_its_init_container() {
+    let setup = with_listing(0, "");
+    {
+        let mut state = setup.cluster.state();
+        let mut waiting = store("False", "BackupAmbiguous", "");
+        waiting["spec"] = json!({"replicas": 3, "image": "server", "archive": archive()});
+        waiting["status"]["members"] = json!([{"name": "orders-0"}]);
+        state.store = Some(waiting);
+        state.pods[0]["spec"] = json!({"containers": [], "nodeName": "a"});
+        let point = json!({"point": {"until": "latest@2026-03-01T12:00:00Z", "atMs": 1, "shards": [], "bytes": 1}});
+        state.objects.insert(0, ("/pods/p/log", 200, point.to_string().into()));
+        state.objects.push((
+            "/orders-0/log",
+            400,
+            json!({"kind": "Status", "code": 400, "message": "PodInitializing"}),
+        ));
+    }
+    let outcome = setup.run("restore orders --in-place --until latest@2026-03-01T12:00:00Z");
+    assert!(outcome.text().starts_with("plan: replace the data of shop/orders"), "{outcome:?}");
+}
+
+#[test]
+fn a_restore_in_place_says_whether_the_archive_has_the_restored_data() {
+    for (status, reason) in [("True", "Archiving"), ("False", "ArchiveHalted")] {
+        let setup = Setup::new();
+        let plan = json!({"id": "0000abcd", "step": "start", "shards": 1}).to_string();
+        let mut started = store("True", "", "");
+        started["metadata"]["annotations"] = json!({"kvs.aryavarth.io/restore-in-place": plan});
+        started["spec"]["archive"] = archive();
+        started["status"]["conditions"].as_array_mut().unwrap().push(condition("Archiving", status, reason, ""));
+        setup.cluster.state().store = Some(started);
+        let outcome = setup.run("restore orders --continue --wait 1");
+        let warns = outcome.errors.contains("not archived yet (ArchiveHalted)");
+        assert_eq!((outcome.code, warns), (Some(0), status == "False"), "{outcome:?}");
+    }
 }

@@ -15,6 +15,8 @@ mod jobs;
 mod plan;
 mod record;
 
+use std::time::Duration;
+
 use kvs_objects::archive::time;
 use kvs_protocol::kubernetes::in_place::{Plan, State, Step};
 use kvs_resources::crd::ConditionType;
@@ -32,6 +34,9 @@ use crate::output::{self, Output, print_info};
 use jobs::Ending;
 pub(super) use jobs::trial_job;
 pub(super) use record::latest;
+
+/// How long the command waits for the archive to get a base of the restored data. A large store needs longer.
+const ARCHIVING_LIMIT: Duration = Duration::from_secs(60);
 
 /// Prints the plan and, if the user agrees, carries it out.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
@@ -69,7 +74,30 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
     let plan = result?;
     let state = if store.wants_hibernation() { "is still hibernated, and has" } else { "is ready with" };
     let text = format!("{id} {state} {}{}", plan.description, plan::undo_advice(&plan));
-    output.report(&escape::line(&text), &object(&plan, true))
+    let mut object = object(&plan, true);
+    if store.spec.archive.is_some() && !store.wants_hibernation() {
+        let archiving = wait_until_archived(cluster, id, ARCHIVING_LIMIT.min(flags.wait.limit_of_a_step())).await;
+        object["archiving"] = archiving.is_ok().into();
+        if let Err(cause) = archiving {
+            let status = id.plugin("status");
+            print_info(&escape::line(&format!(
+                "warning: the restored data is not archived yet ({cause}); see `{status}`"
+            )));
+        }
+    }
+    output.report(&escape::line(&text), &object)
+}
+
+/// Waits until the condition Archiving is True. Otherwise returns the cause.
+async fn wait_until_archived(cluster: &Cluster, id: &StoreName, limit: Duration) -> Result<(), String> {
+    let poll = async || {
+        let archiving = cluster.store(&id.name).await?.current(reasons::ARCHIVING);
+        Ok(archiving.and_then(|found| if found.holds { Ok(()) } else { Err(found.summary()) }))
+    };
+    cluster.wait_or_give_up("the archive has the restored data", limit, poll).await.map_err(|error| match error {
+        Error::Cluster(ClusterError::GaveUp { state, .. }) => state,
+        error => error.to_string(),
+    })
 }
 
 /// The command that continues a restore.

@@ -1,12 +1,17 @@
 //! Finds out whether the node of a pod works. Without the permission to read nodes, only the pod is examined.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use serde_json::Value;
 
+use super::logs;
 use crate::cluster::Permission;
-use crate::connection::api_server::{Cluster, json};
+use crate::connection::api_server::{Cluster, json, name_of};
 
+/// A node that works responds within this time.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
 const GET_NODE: Permission = Permission { verb: "get", resource: "nodes", group: "", is_cluster_wide: true };
 
 /// Names the node of a pod if that node is not ready.
@@ -26,9 +31,18 @@ pub(super) async fn obstacle(cluster: &Cluster, pod: &Value) -> Option<String> {
         return Some(format!("node {name} is not ready"));
     }
     let is_tolerated = |taint| items(&pod["spec"]["tolerations"]).any(|toleration| tolerates(toleration, taint));
-    let taint =
-        items(&node["spec"]["taints"]).find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint))?;
-    Some(format!("node {name} takes no new pods, because it has the taint {}", taint["key"].as_str()?))
+    let mut taints = items(&node["spec"]["taints"]);
+    if let Some(taint) = taints.find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint)) {
+        return Some(format!("node {name} takes no new pods, because it has the taint {}", taint["key"].as_str()?));
+    }
+    (!responds(cluster, pod).await).then(|| format!("node {name} does not respond"))
+}
+
+/// Whether the node of a pod responds. Kubernetes marks a lost node as not ready only after about 40 s, but it passes a
+/// request for a log to the node at once. A node also responds for a container that has not started.
+async fn responds(cluster: &Cluster, pod: &Value) -> bool {
+    let response = tokio::time::timeout(RESPONSE_LIMIT, logs::read(cluster, name_of(pod), false, 1)).await;
+    response.is_ok_and(|log| !log.is_err_and(|error| error.may_be_temporary()))
 }
 
 /// Null if the node can't be read.

@@ -36,6 +36,8 @@ pub(super) struct Data {
     pub(super) bytes: u64,
     /// The data has all writes up to this time.
     pub(super) at_ms: Option<u64>,
+    /// Whether it is the end of the store's own archive.
+    pub(super) is_latest: bool,
 }
 
 impl Data {
@@ -51,6 +53,9 @@ impl Data {
                 shards: point.shards.iter().max().map_or(1, |last| last + 1),
                 bytes: point.bytes,
                 at_ms: Some(point.at_ms),
+                is_latest: matches!(until, Until::Latest)
+                    && from_store.is_none()
+                    && Target::of_archive(reader.store).as_ref() == Some(&target),
                 target,
             });
         }
@@ -85,7 +90,16 @@ impl Data {
         let (shards, bytes) = (backup.shard_count().unwrap_or(1), backup.bytes / backup.shards.len().max(1) as u64);
         let bootstrap =
             flags.from.as_ref().map_or_else(|| target.to_spec(), |name| json!({"backupRef": {"name": name}}));
-        Ok(Self { description, target, bootstrap, flags: sha256.into_iter().collect(), shards, bytes, at_ms })
+        Ok(Self {
+            description,
+            target,
+            bootstrap,
+            flags: sha256.into_iter().collect(),
+            shards,
+            bytes,
+            at_ms,
+            is_latest: false,
+        })
     }
 }
 

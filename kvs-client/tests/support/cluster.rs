@@ -187,7 +187,7 @@ fn write(state: &mut State, method: &str, path: &str, body: &[u8]) {
     let body: Value = serde_json::from_slice(body).unwrap();
     let path = path.split('?').next().unwrap();
     if let (true, Some(store)) = (path.ends_with("/kvsstores/orders"), &mut state.store) {
-        for (field, value) in body["spec"].as_object().unwrap() {
+        for (field, value) in body["spec"].as_object().into_iter().flatten() {
             store["spec"][field] = value.clone();
         }
         store["metadata"]["generation"] = (store["metadata"]["generation"].as_i64().unwrap_or(1) + 1).into();

@@ -195,15 +195,39 @@ async fn check(
             }
         }
     }
-    let since = data.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
-    let present = match standby::is_handed_over(store) {
-        true => Some("; the store has taken none since its hand-over".to_owned()),
-        false => keys.map(|keys| format!("; the store has {keys} keys now")),
-    };
     Ok(vec![
         format!("plan: replace the data of {id} with {}", data.description),
-        format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),
+        format!("lost: {}", loss(store, data.at_ms, data.is_latest, keys)),
         format!("undo: {undo}"),
         "down: all members stop until the data is restored; the Service and the Secrets stay".to_owned(),
     ])
+}
+
+/// The writes that a restore to the time `at_ms` drops. `keys` is the store's present number of keys.
+fn loss(store: &StoreObject, at_ms: Option<u64>, is_latest: bool, keys: Option<u64>) -> String {
+    if !standby::is_handed_over(store) {
+        let since = at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
+        let present = keys.map(|keys| format!("; the store has {keys} keys now"));
+        return format!("all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default());
+    }
+    if is_latest && store.has_reason(reasons::ARCHIVING, reasons::HANDED_OVER) {
+        return "nothing, because the store has taken no write since its hand-over".to_owned();
+    }
+    let start = at_ms.map_or_else(|| "that data".to_owned(), |at| Zone::local().plain(at));
+    format!("any write between {start} and the hand-over")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_cancellation_of_a_hand_over_loses_nothing() {
+        let sealed = |name| json!({"type": name, "reason": "HandedOver"});
+        let store = StoreObject::example(json!({"status": {"conditions": [sealed("Degraded"), sealed("Archiving")]}}));
+        assert!(loss(&store, Some(0), true, None).starts_with("nothing"));
+        assert!(loss(&store, Some(0), false, None).starts_with("any write between 19"));
+    }
 }

@@ -15,6 +15,10 @@ use crate::connection::api_server::name_of;
 /// The reasons of `Degraded` that do not keep a new pod from starting.
 const HARMLESS_REASONS: [&str; 2] = [reasons::VOLUME_FULL, reasons::SHARD_DEGRADED];
 
+/// Kubernetes accepts both annotations as the mark of a default class.
+const DEFAULT_CLASS_ANNOTATIONS: [&str; 2] =
+    ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
+
 /// The work on one group.
 pub(super) struct Plan {
     pub(super) store: String,
@@ -136,7 +140,7 @@ fn check_annotations(Survey { store, members, .. }: &Survey) -> Result<(), Strin
 /// Of several default classes, Kubernetes uses the newest.
 fn default_class(classes: &[Value]) -> Option<&str> {
     let is_default =
-        |it: &&Value| it["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true";
+        |it: &&Value| DEFAULT_CLASS_ANNOTATIONS.iter().any(|name| it["metadata"]["annotations"][name] == "true");
     classes.iter().filter(is_default).max_by_key(|it| it["metadata"]["creationTimestamp"].as_str()).map(name_of)
 }
 

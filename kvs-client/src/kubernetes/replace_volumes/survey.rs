@@ -21,6 +21,9 @@ use crate::kubernetes::collect::server_status;
 use crate::kubernetes::group::view_of;
 use crate::kubernetes::{in_place, standby};
 
+/// The reasons of `Degraded` for a pod that its node does not release.
+const NODE_REASONS: [&str; 3] = [reasons::NODE_LOST, reasons::NODE_SILENT, reasons::POD_NOT_STOPPING];
+
 /// One group. An object that does not exist is null.
 pub(super) struct Survey {
     pub(super) store: StoreObject,
@@ -155,9 +158,15 @@ impl Survey {
     pub(super) fn check_members(&self, spared: Option<usize>) -> Result<(), String> {
         let leader = self.members.iter().filter(|it| it.is_leader()).filter_map(Member::view).max_by_key(|it| it.term);
         let mut needed = self.members.iter().enumerate().filter(|(ordinal, _)| Some(*ordinal) != spared);
-        needed.try_for_each(|(_, member)| {
-            member.check(leader.as_ref()).map_err(|cause| format!("{}: {cause}", member.name))
-        })
+        let checked =
+            needed.try_for_each(|(_, it)| it.check(leader.as_ref()).map_err(|cause| format!("{}: {cause}", it.name)));
+        // A pod on a lost node keeps its PVC. The operator's message names the node, and the taint that releases the pod.
+        let lost_node =
+            self.store.condition(ConditionType::Degraded).filter(|it| NODE_REASONS.contains(&it.reason.as_str()));
+        match (checked, lost_node) {
+            (Err(cause), Some(lost_node)) => Err(format!("{cause} ({})", lost_node.summary())),
+            (checked, _) => checked,
+        }
     }
 
     /// Fails if the new volume of a member would be too small.

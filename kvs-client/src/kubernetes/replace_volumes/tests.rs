@@ -89,3 +89,21 @@ fn a_sealed_store_and_a_standby_are_refused() {
     assert!(sealed.check_spec().unwrap_err().contains("handed over"));
     assert!(standby.check_spec().unwrap_err().contains("is a standby"));
 }
+
+#[test]
+fn the_beta_annotation_marks_a_default_class() {
+    let mut survey = group();
+    survey.store.spec.storage.storage_class_name = None;
+    let annotations = json!({"storageclass.beta.kubernetes.io/is-default-class": "true"});
+    let plan = Plan::new(&survey, Some(1), Some(&[json!({"metadata": {"name": "old", "annotations": annotations}})]));
+    assert_eq!(plan.unwrap().lines[0], "orders-1  2Gi of class old -> 1Gi of class old");
+}
+
+#[test]
+fn the_wait_for_a_member_on_a_lost_node_names_the_taint() {
+    let mut survey = group();
+    delete(&mut survey.members[2].claim);
+    survey.store.status.conditions[1].reason = "NodeLost".into();
+    survey.store.status.conditions[1].message = "kubectl taint nodes node2".into();
+    assert!(survey.check_members(None).unwrap_err().contains("kubectl taint nodes node2"));
+}
