@@ -39,7 +39,7 @@ const CONTAINER: &str = "backups";
 /// The exit code of a program that does not have the command.
 const USAGE_EXIT_CODE: i64 = 2;
 
-/// A Job outlives the wait by this time. Otherwise Kubernetes would delete a pod that can't start, and with it the cause.
+/// A Job outlives the wait by this time. Otherwise Kubernetes would delete a pending pod, and with it the cause.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(60);
 
 /// A complete backup, as `kvs-client backups` prints it.

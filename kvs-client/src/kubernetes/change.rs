@@ -87,7 +87,7 @@ impl Change {
         };
         let store = cluster.wait_for(&awaited, limit, &next, poll).await?;
         let mut object = object(true);
-        if let Some(warning) = unarchived_writes(&store, id) {
+        if let Some(warning) = unarchived_writes(&store) {
             print_info(&escape::line(&format!("warning: {warning}")));
             object["warning"] = warning.into();
         }
@@ -111,10 +111,9 @@ impl Change {
 }
 
 /// What the archive of a hibernated store lacks.
-fn unarchived_writes(store: &StoreObject, id: &StoreName) -> Option<String> {
+fn unarchived_writes(store: &StoreObject) -> Option<String> {
     let late = store.condition(reasons::ARCHIVING).filter(|found| found.reason == reasons::ARCHIVE_LATE)?;
-    let advice = format!("keep the volumes, or run `{}` and let the archive catch up", id.plugin("resume"));
-    store.wants_hibernation().then(|| format!("the archive does not have every write ({}); {advice}", late.message))
+    store.wants_hibernation().then(|| format!("the archive is not current: {}", late.message))
 }
 
 #[cfg(test)]

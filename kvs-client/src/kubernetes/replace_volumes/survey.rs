@@ -160,7 +160,7 @@ impl Survey {
         let mut needed = self.members.iter().enumerate().filter(|(ordinal, _)| Some(*ordinal) != spared);
         let checked =
             needed.try_for_each(|(_, it)| it.check(leader.as_ref()).map_err(|cause| format!("{}: {cause}", it.name)));
-        // A pod on a lost node keeps its PVC. The operator's message names the node, and the taint that releases the pod.
+        // A pod on a lost node keeps its PVC. The operator names the node, and the taint that releases the pod.
         let lost_node =
             self.store.condition(ConditionType::Degraded).filter(|it| NODE_REASONS.contains(&it.reason.as_str()));
         match (checked, lost_node) {
