@@ -11,6 +11,9 @@ pub const COMPLETE: &str = "Complete";
 /// Whether a KvsBackup has failed.
 pub const FAILED: &str = "Failed";
 
+/// The first words of a message of [`ARCHIVING`] whose cause is not in the archiver's log. Its reason is a released one.
+pub const ARCHIVER_NOT_RUNNING: &str = "The archiver's pod does not run";
+
 /// A write to the API server has failed.
 pub const APPLY_FAILED: &str = "ApplyFailed";
 /// The archive lacks the present data.

@@ -58,7 +58,7 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
         faults.extend(members::find(collected, id));
     }
     faults.extend(reported);
-    archive::name_restore(&mut faults, collected, id);
+    archive::name_restore(&mut faults, store, collected, id);
     let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
     let findings = in_order(store, id, management, faults);
     let findings = if findings.is_empty() {
@@ -160,7 +160,7 @@ fn degraded(store: &StoreObject, id: &StoreName) -> Option<Finding> {
         }
         reasons::BACKUP_DAMAGED => (reason, id.kubectl("get kvsbackups")),
         reasons::HANDED_OVER => (reason, id.plugin("backups")),
-        reasons::BACKUP_AMBIGUOUS | reasons::TIME_NOT_ARCHIVED if archive::restores_if_empty(store) => {
+        reasons::BACKUP_AMBIGUOUS | reasons::TIME_NOT_ARCHIVED if store.spec.restores_if_empty() => {
             (reason, id.plugin("backups"))
         }
         reasons::STANDBY_LATE | reasons::STANDBY_FAILING => {

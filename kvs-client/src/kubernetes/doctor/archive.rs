@@ -10,9 +10,6 @@ use crate::kubernetes::collect::Collected;
 use crate::kubernetes::finding::Finding;
 use crate::kubernetes::standby;
 
-/// The operator begins the cause with these words if the archiver does not run. No reason has that meaning.
-const POD_DOES_NOT_RUN: &str = "The archiver's pod";
-
 /// Converts the condition Archiving to a finding.
 pub(super) fn find(store: &StoreObject, id: &StoreName) -> Option<Finding> {
     let archiving = store.condition(reasons::ARCHIVING)?;
@@ -29,28 +26,25 @@ pub(super) fn find(store: &StoreObject, id: &StoreName) -> Option<Finding> {
         reasons::HANDED_OVER => return None,
         reasons::TOKEN_UNUSABLE => super::create_token(store, id),
         // Only the events of the ReplicaSet show why a pod is refused.
-        _ if archiving.message.contains(POD_DOES_NOT_RUN) => {
+        _ if archiving.message.starts_with(reasons::ARCHIVER_NOT_RUNNING) => {
             id.kubectl(&format!("describe replicasets,pods --selector {}", names::archiver_selector(&id.name)))
         }
         _ => id.kubectl(&format!("logs deployment/{}", names::archiver(&id.name))),
     };
-    let mut description = archiving.message.clone();
-    if reason == reasons::STORE_REPLACED && !restores_if_empty(store) {
-        description += "; with spec.archive.restoreIfEmpty, a store without data restores its archive by itself";
-    }
-    Some(Finding::new(reason, description, format!("condition Archiving: {reason}"), next))
+    Some(Finding::new(reason, archiving.message.clone(), format!("condition Archiving: {reason}"), next))
 }
 
 /// Gives a finding about a replaced store the command that restores its former data. Only the members report the time.
-pub(super) fn name_restore(findings: &mut [Finding], collected: &Collected, id: &StoreName) {
+pub(super) fn name_restore(findings: &mut [Finding], store: &StoreObject, collected: &Collected, id: &StoreName) {
     let groups = collected.servers.iter().flatten().filter_map(|server| server.status.replication.as_ref());
     let end_ms = groups.filter_map(|group| group.archive.as_ref()?.former_data_ms).max();
     let Some(end) = end_ms.and_then(|end_ms| Timestamp::from_millisecond(end_ms.cast_signed()).ok()) else { return };
-    if let Some(finding) = findings.iter_mut().find(|finding| finding.cause == reasons::STORE_REPLACED) {
-        finding.next = format!("{} --in-place --until latest@{end}", id.plugin("restore"));
+    // The archive is halted while a store that has started empty waits for its path.
+    let causes = [reasons::STORE_REPLACED, reasons::ARCHIVE_HALTED];
+    let Some(finding) = findings.iter_mut().find(|finding| causes.contains(&finding.cause.as_str())) else { return };
+    finding.next = format!("{} --in-place --until latest@{end}", id.plugin("restore"));
+    if !store.spec.restores_if_empty() {
+        finding.description +=
+            "; with spec.archive.restoreIfEmpty, a store without data restores its archive by itself";
     }
-}
-
-pub(super) fn restores_if_empty(store: &StoreObject) -> bool {
-    store.spec.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true))
 }

@@ -444,7 +444,7 @@ fn each_warning_is_shown_and_none_hides_another() {
 fn the_next_command_fits_the_fault_of_the_archive() {
     let mut collected = healthy();
     set(&mut collected, "Available", "True", "Serving", "");
-    set(&mut collected, "Archiving", "False", "NoBase", "The archiver's pod finds no node");
+    set(&mut collected, "Archiving", "False", "NoBase", "The archiver's pod does not run: no node");
     assert!(find(&collected)[0].next.contains("describe replicasets,pods"));
 
     set(&mut collected, "Archiving", "True", "StoreReplaced", "");

@@ -14,9 +14,9 @@ use crate::runtime::reporter::Event;
 use crate::store::group::View;
 use crate::store::validate::ValidStore;
 
-const ARCHIVER_POD: &str = "The archiver's pod";
-/// The last upload counts as failed if a stopping member has waited this long for it, in milliseconds.
-const LAST_UPLOAD_MS: u64 = 6_000;
+/// The last upload counts as failed if a stopping member has waited this long for it, in milliseconds. It exits
+/// after 15 s, so the operator sees that in several reconciles.
+const LAST_UPLOAD_MS: u64 = 8_000;
 
 /// Describes the report of the member with the newest log.
 pub(super) fn of_running<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> ConditionValue {
@@ -72,8 +72,7 @@ pub(super) fn without_archiver(value: ConditionValue, cause: &str) -> ConditionV
     if ![reasons::NO_BASE, reasons::ARCHIVE_LATE].contains(&value.reason) {
         return value;
     }
-    let state = value.message.split_once("; ").map_or(value.message.as_str(), |(state, _)| state);
-    let message = format!("{ARCHIVER_POD} does not run: {cause}. {state}");
+    let message = format!("{}: {cause}", reasons::ARCHIVER_NOT_RUNNING);
     let event = Event::warning(value.reason, &message);
     ConditionValue::no(value.reason, message).with_event(Trigger::FlippedOrNewMessage, event)
 }
@@ -93,8 +92,8 @@ pub(super) fn of_stopped(
     };
     if let Some(report) = reports.find(|report| report.unarchived_for_ms >= Some(LAST_UPLOAD_MS)) {
         return match report.archive.and_then(|archive| archive.range_ms) {
-            Some((_, end)) => lacking(&format!("The archive lacks the writes after {}", time(end))),
-            None => lacking("The archive lacks the last writes"),
+            Some((_, end)) => lacking(&format!("The archive may lack the writes after {}", time(end))),
+            None => lacking("The archive may lack the last writes"),
         };
     }
     let previous = store.conditions().iter().find(|condition| condition.type_ == reasons::ARCHIVING);
@@ -164,7 +163,7 @@ mod tests {
         assert_eq!(stopped("Archiving", None).reason, "Hibernated");
         assert_eq!(stopped("Archiving", Some(500)).reason, "Hibernated");
         let failed = stopped("Hibernated", Some(LAST_UPLOAD_MS));
-        assert!(failed.message.starts_with("The archive lacks the writes after 1970-01-01T00:00:07Z"), "{failed:?}");
+        assert!(failed.message.starts_with("The archive may lack the writes after 1970-01-01T00:00:07Z"), "{failed:?}");
         assert_eq!(stopped(failed.reason, None).message, "as before");
         assert_eq!(stopped("ArchiveHalted", None).reason, "ArchiveLate");
     }
@@ -174,10 +173,7 @@ mod tests {
         let value = without_archiver(of_running(&archived(), [].iter()), "exceeded quota");
         assert_eq!(
             (value.reason, value.message.as_str()),
-            (
-                "NoBase",
-                "The archiver's pod does not run: exceeded quota. The archiver has not reported since the members started"
-            )
+            ("NoBase", "The archiver's pod does not run: exceeded quota")
         );
     }
 }
