@@ -1,6 +1,7 @@
 //! Stops archived stores under load, and compares the archive with the writer's record of acknowledged writes.
 
-use std::net::SocketAddr;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread::{self, JoinHandle};
@@ -215,6 +216,27 @@ fn without_an_archiver_only_the_last_majority_waits_and_reports_it() {
         assert!(!member.process.wait().1.contains(WARNING));
     }
     assert_eq!(scene.restored("latest"), [r#"{"key":"not","value":"archived"}"#]);
+}
+
+/// In a deleted namespace, the archiver may be unable to connect again.
+#[test]
+fn a_reader_of_the_log_keeps_its_connection_until_it_writes() {
+    let scene = Scene::new(None);
+    let member = scene.archived_group(1).remove(0);
+    member.succeed("set not archived");
+    let mut stream = TcpStream::connect(member.addr).unwrap();
+    let mut responses = BufReader::new(stream.try_clone().unwrap()).lines().map(Result::unwrap);
+    writeln!(stream, r#"{{"log":{{}}}}"#).unwrap();
+    assert!(responses.any(|line| line.contains(r#""end""#)));
+
+    member.process.signal(Signal::TERM);
+    until("the member waits", || status(&member)?.replication?.unarchived_for_ms);
+    writeln!(stream, r#"{{"log":{{}}}}"#).unwrap();
+    assert!(responses.any(|line| line.contains(r#""end""#)));
+    writeln!(stream, r#"{{"set":{{"key":"late","value":"write"}}}}"#).unwrap();
+    assert!(responses.next().unwrap().contains("shutting_down"));
+    // A second signal ends the wait.
+    stop(vec![member]);
 }
 
 #[test]
