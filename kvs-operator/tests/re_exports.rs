@@ -47,6 +47,5 @@ mod group {
 
 #[test]
 fn the_operator_exports_the_types_of_kvs_resources() {
-    let spec: kvs_operator::crd::KvsStoreSpec = kvs_resources::crd::KvsStoreSpec::default();
-    assert_eq!(spec.replicas, 1);
+    assert_eq!(kvs_operator::crd::KvsStoreSpec::default(), kvs_resources::crd::KvsStoreSpec::default());
 }
