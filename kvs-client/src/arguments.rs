@@ -8,6 +8,7 @@ mod commands;
 mod connection;
 mod data;
 mod expiry;
+mod help;
 mod kubectl;
 mod parser;
 mod prompt_line;
@@ -69,9 +70,10 @@ impl Arguments {
     fn parse_either(arguments: &[OsString]) -> Result<Option<Self>, Error> {
         let program = arguments.first().and_then(|program| Path::new(program).file_stem());
         if program.is_none_or(|name| name != PLUGIN) {
-            return parser::parse(Self::command, arguments);
+            return parser::parse(|| grouped(Self::command(), arguments), arguments);
         }
-        let Some(CommandLine { connection, output, command }) = parser::parse(plugin_command, arguments)? else {
+        let plugin = || help::with_groups(plugin_command(), "kubectl kvs", help::OF_PLUGIN);
+        let Some(CommandLine { connection, output, command }) = parser::parse(plugin, arguments)? else {
             return Ok(None);
         };
         Ok(Some(Self { connection, output, command: Command::Kubectl { command } }))
@@ -91,6 +93,15 @@ const PLUGIN: &str = "kubectl-kvs";
 /// Flags of direct connections to a server. The plugin's help hides them, because its commands don't need them.
 const SERVER_FLAGS: [&str; 8] =
     ["addr", "store", "db", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token_file"];
+
+/// Groups the commands of `kvs-client` if `words` may ask for help. Otherwise that would only delay the start.
+fn grouped(command: clap::Command, words: &[OsString]) -> clap::Command {
+    if !words.iter().any(|word| word == "-h" || word == "--help" || word == "help") {
+        return command;
+    }
+    let command = command.mut_subcommand("kubectl", |it| help::with_groups(it, "kvs-client kubectl", help::OF_PLUGIN));
+    help::with_groups(command, "kvs-client", help::OF_CLIENT)
+}
 
 /// The command line of `kubectl kvs`.
 fn plugin_command() -> clap::Command {

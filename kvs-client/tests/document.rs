@@ -38,9 +38,9 @@ fn every_example_prints_the_documented_output() {
 
 /// The commands that a help text lists.
 fn commands(help: &str) -> Vec<&str> {
-    let list = help.split_once("Commands:\n").map(|(_, rest)| rest.split("\n\n").next().unwrap_or_default());
+    let lists = help.split("\n\n").filter(|paragraph| paragraph.starts_with("Commands"));
     // Continuation lines have a larger indentation.
-    let lines = list.into_iter().flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
+    let lines = lists.flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
     let words = lines.filter(|line| !line.starts_with(' ')).filter_map(|line| line.split_whitespace().next());
     words.filter(|word| *word != "help").collect()
 }
@@ -58,6 +58,7 @@ fn check_flags(command: &str, help: &str) {
 #[test]
 fn every_command_flag_and_exit_code_is_in_the_document() {
     let help = run(&mut client(["--help"]));
+    assert!(commands(help.text()).starts_with(&["set", "get", "rm"]), "{}", help.text());
     for command in commands(help.text()) {
         let own = run(&mut client([command, "--help"]));
         check_flags(command, own.text());

@@ -53,4 +53,22 @@ fn a_leader_that_has_just_lost_both_followers_is_not_ok() {
     members.into_iter().for_each(Server::kill);
     let outcome = leader.run(["status", "--timeout", "12"]);
     assert!(outcome.code != Some(0) && !outcome.text().starts_with("ok"), "{}", outcome.text());
+    let text = until("the member has no leader", || {
+        Some(leader.run(["status"]).text().to_owned()).filter(|text| text.contains("no leader until a majority"))
+    });
+    assert!(!text.contains("role leader") && !text.contains("null"), "{text}");
+}
+
+#[test]
+fn a_redis_command_is_sent_again_until_the_group_has_a_leader() {
+    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
+    let first = member(here.path(), &peers, 0, &[]);
+    std::thread::scope(|scope| {
+        let command = scope.spawn(|| first.run(["redis", "INCR", "visits", "--timeout", "60"]));
+        // A member refuses a command after 3 s without a leader.
+        let refused = first.run(["redis", "GET", "visits", "--timeout", "4"]);
+        assert_ne!(refused.code, Some(0));
+        let _others = [1, 2].map(|number| member(here.path(), &peers, number, &[]));
+        assert_eq!(command.join().unwrap().text(), "1\n");
+    });
 }

@@ -235,6 +235,12 @@ impl Session {
         Ok(())
     }
 
+    /// Pauses before another attempt to connect. Returns `error` if that attempt can't succeed, or the time is over.
+    pub(crate) async fn pause_after(&self, error: Error, retry: &mut Retry) -> Result<(), Error> {
+        let failure = Failure { error, effect: Effect::Unchanged, has_worked: false };
+        if self.next_step(&failure) == Next::Pause && retry.pause().await { Ok(()) } else { Err(failure.error) }
+    }
+
     /// Decides whether another attempt is safe and can succeed.
     fn next_step(&self, failure: &Failure) -> Next {
         if failure.effect == Effect::UnknownFinal {

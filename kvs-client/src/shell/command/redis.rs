@@ -1,6 +1,6 @@
 //! `redis`: sends any command of Redis to the store, and prints the reply.
 //!
-//! Invariants: a command runs at most once. After `MULTI` or `WATCH`, no command goes to a new connection, where it
+//! Invariants: a command runs at most once, so it is sent again only if the server has refused it. After `MULTI` or `WATCH`, no command goes to a new connection, where it
 //! would run outside of its transaction. As an exception, a transaction without `WATCH` that a shard has refused is
 //! begun again on the shard of its keys.
 
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::connection::idempotency::Idempotency;
 use crate::connection::redis::{Redis, RedisConnection, Reply};
+use crate::connection::retry::Retry;
 use crate::connection::session::Session;
 use crate::connection::shards::Router;
 use crate::error::Error;
@@ -32,6 +33,8 @@ const WAITING: [&str; 10] =
 /// The commands that cover only one shard, each with the command of this client that covers all.
 const OF_ONE_SHARD: [(&str, &str); 5] =
     [("scan", "scan"), ("keys", "keys"), ("dbsize", "count"), ("flushdb", "clear"), ("flushall", "clear")];
+/// The commands whose error may come from a script that has already changed keys.
+const SCRIPTS: [&str; 3] = ["eval", "evalsha", "fcall"];
 /// The advice for a command without a reply.
 const UNANSWERED: &str = "the command may have run; check before you send it again";
 
@@ -71,6 +74,12 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
     let is_subscription = name.ends_with("subscribe") && !name.ends_with("unsubscribe");
     let limit = if is_subscription || WAITING.contains(&&name[..]) { Duration::MAX } else { session.timeout };
     let mut reply = ask(&mut redis, session, words, limit).await?;
+    let mut attempts = Retry::new(session.timeout);
+    while !was_queued && !was_watching && is_refused_for_now(&name, &reply) && attempts.pause().await {
+        // A member without a leader closes its connections, and another member may have one.
+        redis = connect(session).await?;
+        reply = ask(&mut redis, session, words, limit).await?;
+    }
     let mut retry = None;
     while let Some(moved) = reply.error().and_then(Moved::parse).filter(|_| !was_watching) {
         let Some(owner) = session.follow(session.own(), &moved, &mut retry).await? else { break };
@@ -89,8 +98,21 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
     reply.error().map_or_else(|| print(&reply, output), |text| Err(refusal(session.target_name(), text)))
 }
 
+/// Whether the server has not run a command, because it has no leader or is overloaded.
+fn is_refused_for_now(name: &str, reply: &Reply) -> bool {
+    let word = reply.error().and_then(|text| text.split(' ').next());
+    word == Some("LOADING") || word == Some("BUSY") && !SCRIPTS.contains(&name)
+}
+
+/// Connects. For a store, waits until Kubernetes has a ready pod.
 async fn connect(session: &mut Session) -> Result<Redis, Error> {
-    Ok(Redis::over(session.connect::<RedisConnection>(Idempotency::NotIdempotent, session.timeout).await?))
+    let mut retry = Retry::new(session.timeout);
+    loop {
+        match session.connect::<RedisConnection>(Idempotency::NotIdempotent, retry.left()).await {
+            Ok(connection) => return Ok(Redis::over(connection)),
+            Err(error) => session.pause_after(error, &mut retry).await?,
+        }
+    }
 }
 
 /// Sends a command to the database of the session, and waits up to `limit` for its reply.

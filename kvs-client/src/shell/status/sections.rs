@@ -12,6 +12,8 @@ use crate::escape;
 
 type Fields = BTreeMap<String, Value>;
 
+const NO_LEADER: &str = "no leader until a majority of the members runs and can reach each other";
+
 /// Formats each section as a newline followed by a line such as `server: version 0.4.0, engine kvs, ...`.
 pub(super) fn describe(info: &Info) -> String {
     let line = |(section, fields): (&String, &Fields)| {
@@ -23,6 +25,11 @@ pub(super) fn describe(info: &Info) -> String {
                 ["version", "commit", "engine", "pool", "sync"].map(named).into_iter().chain([uptime(fields)]).collect()
             }
             "store" => [named("keys")].into_iter().chain(space(fields)).chain(events(fields)).collect(),
+            "replication" if fields.get("leader").is_some_and(Value::is_null) => {
+                // A leader keeps its role for a while after it has lost its majority.
+                let others = fields.keys().filter(|name| !["leader", "role"].contains(&name.as_str()));
+                [Some(NO_LEADER.to_owned())].into_iter().chain(others.map(|name| named(name))).collect()
+            }
             _ => fields.keys().map(|name| named(name)).collect(),
         };
         let parts: Vec<String> = parts.into_iter().flatten().collect();
