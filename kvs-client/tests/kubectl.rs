@@ -263,28 +263,50 @@ fn doctor_mentions_a_store_without_backups_and_stays_ok() {
 
 #[test]
 fn doctor_finds_a_refused_restore_but_does_not_blame_a_missing_permission() {
-    let refusal = |code: u16| (code, json!({"kind": "Status", "code": code, "message": "the cause"}));
-    let admitted = || (201, json!({"metadata": {"name": "trial"}}));
-    for (job, pod, is_allowed, expected) in [
-        (admitted(), admitted(), true, None),
-        (admitted(), refusal(403), true, Some("1. RestoreRefused: ")),
-        (admitted(), refusal(422), true, Some("seen: dry run of a Pod: the cause")),
-        (refusal(422), admitted(), true, Some("spec.podTemplate.metadata.labels")),
-        (admitted(), refusal(403), false, None),
-        (refusal(403), admitted(), false, None),
+    let forbidden = r#"User "ann" cannot create resource "pods""#;
+    for (kind, code, message, expected) in [
+        ("/none", 403, "", "no problems found"),
+        ("/pods?&dryRun=All", 403, "exceeded quota", "1. RestoreRefused: a restore could not start"),
+        ("/pods?&dryRun=All", 422, "the cause", "seen: dry run of a Pod: the cause"),
+        ("/jobs?&dryRun=All", 422, "the cause", "spec.commonMetadata"),
+        ("/persistentvolumeclaims?&dryRun=All", 403, "exceeded quota", "a drill or a restore of some keys could not"),
+        ("/kvsstores?&dryRun=All", 403, "exceeded quota", "dry run of a KvsStore: exceeded quota"),
+        ("/pods?&dryRun=All", 403, forbidden, "not checked: whether a restore could start"),
     ] {
-        let setup = Setup::new();
-        setup.cluster.state().store.as_mut().unwrap()["spec"] = json!({"archive": archive(), "image": "server"});
-        setup.cluster.state().objects.extend([
-            ("/jobs?&dryRun=All", job.0, job.1),
-            ("/pods?&dryRun=All", pod.0, pod.1),
-            ("/selfsubjectaccessreviews", 201, json!({"spec": {}, "status": {"allowed": is_allowed}})),
-        ]);
+        let setup = setup_for_dry_runs((kind, code, json!({"kind": "Status", "code": code, "message": message})));
         let outcome = setup.run("doctor orders");
-        assert_eq!(outcome.code, Some(if expected.is_some() { 8 } else { 0 }), "{outcome:?}");
-        assert!(outcome.text().contains(expected.unwrap_or("no problems found")), "{outcome:?}");
-        assert_eq!(outcome.text().contains("not checked: whether a restore could start"), !is_allowed, "{outcome:?}");
+        let is_refused = ![forbidden, ""].contains(&message);
+        assert_eq!(outcome.code, Some(if is_refused { 8 } else { 0 }), "{outcome:?}");
+        assert!(outcome.text().contains(expected), "{outcome:?}");
+        assert_eq!(outcome.text().contains("not checked: whether a restore"), message == forbidden, "{outcome:?}");
     }
+}
+
+#[test]
+fn doctor_finds_that_no_node_would_run_a_restore() {
+    let node = json!({"metadata": {}, "spec": {"taints": [{"key": "dedicated", "effect": "NoSchedule"}]}});
+    let setup = setup_for_dry_runs(("/nodes", 200, list("NodeList", &json!([node]))));
+    let outcome = setup.run("doctor orders");
+    assert!(outcome.code == Some(8) && outcome.text().contains("such as dedicated"), "{outcome:?}");
+    setup.cluster.state().store.as_mut().unwrap()["spec"]["scheduling"] =
+        json!({"tolerations": [{"operator": "Exists"}]});
+    assert_eq!(setup.run("doctor orders").code, Some(0));
+}
+
+/// An archived store in a cluster that admits each dry run, except for this response.
+fn setup_for_dry_runs(response: (&'static str, u16, Value)) -> Setup {
+    let setup = Setup::new();
+    setup.cluster.state().store.as_mut().unwrap()["spec"] = json!({"archive": archive(), "image": "server"});
+    let paths =
+        ["/jobs?&dryRun=All", "/pods?&dryRun=All", "/persistentvolumeclaims?&dryRun=All", "/kvsstores?&dryRun=All"];
+    let others = paths.into_iter().filter(|path| *path != response.0);
+    setup.cluster.state().objects.extend(
+        others.map(|path| {
+            (path, 201, json!({"metadata": {"name": "trial"}, "spec": {"containers": [], "template": {}}}))
+        }),
+    );
+    setup.cluster.state().objects.push(response);
+    setup
 }
 
 #[test]

@@ -130,6 +130,7 @@ impl StoreReconciler {
         let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
         let mut evidence = Evidence::collect(observer, store, &valid, &observed).await?;
+        let beginning = restore_if_empty::event(store, &observed);
         let (mut outcome, shards) = Box::pin(self.apply(store, &mut valid, &mut observed, &mut evidence)).await?;
         outcome.failure = outcome.failure.or(token.err());
         let mut parts = Vec::new();
@@ -142,7 +143,9 @@ impl StoreReconciler {
         let (part, followed_until) = Box::pin(hand_over::reconcile(store, &valid, &observed, &evidence)).await;
         parts.push(part);
         if !valid.is_paused() {
-            record(cluster, store, change_events(&observed, &outcome)).await;
+            let mut events = change_events(&observed, &outcome);
+            events.extend(beginning.filter(|_| !outcome.changes.is_empty()));
+            record(cluster, store, events).await;
         }
         Ok((valid, Pass { observed, evidence, outcome, shards, parts, followed_until }))
     }

@@ -46,7 +46,7 @@ const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
 /// The maximum number of objects in a list.
 const MAX_OBJECTS: u32 = 500;
 /// The API group of this project's custom resources.
-const GROUP: &str = "kvs.aryavarth.io";
+pub(crate) const GROUP: &str = "kvs.aryavarth.io";
 
 /// The type of a custom resource, and its plural name.
 #[derive(Clone, Copy)]
@@ -308,6 +308,10 @@ fn from_api(permission: Permission, namespace: &str, error: kube::Error) -> Clus
         error => return ClusterError::Api { permission, cause: with_sources(&error) },
     };
     match status.code {
+        // A quota or a policy responds with the code of a missing permission, but never in these words.
+        403 if permission.verb == "create" && !status.message.contains(" cannot create resource ") => {
+            ClusterError::Refused { permission, message: status.message.clone() }
+        }
         401 | 403 => forbidden(status.message.clone()),
         // A 404 for a missing object has the reason `NotFound`. A 404 for an unknown resource type has no reason.
         404 if status.reason == "NotFound" => {

@@ -27,11 +27,11 @@ const KEPT_SECONDS: i32 = 3_600;
 /// The reasons for a waiting container that need a user's action.
 const BLOCKING_REASONS: [&str; 4] =
     ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
-/// The fields that make a quota or a policy admit a Job.
-pub(super) const ADMISSION_ADVICE: &str = "for a quota or a LimitRange, set spec.jobResources or make room; for a \
-    policy, set spec.podTemplate.metadata.labels, or what else it demands, in spec.podTemplate";
+/// The fields that make a quota or a policy admit a Job or a scratch store.
+pub(super) const ADMISSION_ADVICE: &str = "for a quota or a LimitRange, make room or set spec.jobResources; for a policy, \
+    set spec.commonMetadata, or for pods only, spec.podTemplate";
 const POD_DELETED: &str = "its pod was deleted";
-const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
+pub(super) const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
 const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 const DELETE_JOB: Permission = Permission::namespaced("delete", "jobs", "batch");
 

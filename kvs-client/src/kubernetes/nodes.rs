@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
+use kube::api::ListParams;
 use serde_json::Value;
 
 use super::logs;
@@ -30,12 +31,27 @@ pub(super) async fn obstacle(cluster: &Cluster, pod: &Value) -> Option<String> {
     if is_silent(pod, &node) {
         return Some(format!("node {name} is not ready"));
     }
-    let is_tolerated = |taint| items(&pod["spec"]["tolerations"]).any(|toleration| tolerates(toleration, taint));
-    let mut taints = items(&node["spec"]["taints"]);
-    if let Some(taint) = taints.find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint)) {
+    if let Some(taint) = repelling_taint(&node, pod) {
         return Some(format!("node {name} takes no new pods, because it has the taint {}", taint["key"].as_str()?));
     }
     (!responds(cluster, pod).await).then(|| format!("node {name} does not respond"))
+}
+
+/// Says so if each node has a taint that repels a pod. Returns `None` if the nodes can't be listed.
+pub(super) async fn without_node(cluster: &Cluster, pod: &Value) -> Option<String> {
+    let permission = Permission { verb: "list", ..GET_NODE };
+    let nodes = cluster.call(permission, Api::<Node>::all(cluster.client.clone()).list(&ListParams::default())).await;
+    let nodes = json(nodes.ok()?.items);
+    let taints: Option<Vec<&Value>> = items(&nodes).map(|node| repelling_taint(node, pod)).collect();
+    Some(format!(
+        "each node has a taint that the store does not tolerate, such as {}",
+        taints?.last()?["key"].as_str()?
+    ))
+}
+
+fn repelling_taint<'a>(node: &'a Value, pod: &Value) -> Option<&'a Value> {
+    let is_tolerated = |taint| items(&pod["spec"]["tolerations"]).any(|toleration| tolerates(toleration, taint));
+    items(&node["spec"]["taints"]).find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint))
 }
 
 /// Whether the node of a pod responds. Kubernetes marks a lost node as not ready only after about 40 s, but it passes a

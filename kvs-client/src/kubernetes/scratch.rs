@@ -12,7 +12,7 @@ use kvs_resources::pods::Size;
 use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
-use super::job::Job;
+use super::job::{ADMISSION_ADVICE, Job};
 use super::restore;
 use super::target::Target;
 use crate::cluster::{ClusterError, StoreName};
@@ -93,7 +93,11 @@ impl<'a> Scratch<'a> {
                 *expired = pods.iter().find_map(expired_keys).unwrap_or(*expired);
                 let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
                 if let Some(degraded) = store.condition(ConditionType::Degraded).filter(is_final) {
-                    let cause = format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
+                    let mut cause =
+                        format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
+                    if degraded.reason == reasons::POD_REFUSED {
+                        cause += &format!("; --size chooses the volume of the scratch store; {ADMISSION_ADVICE}");
+                    }
                     return Err(ClusterError::WrongState(cause).into());
                 }
             }

@@ -221,7 +221,8 @@ fn is_silent(state: &Mutex<State>) -> bool {
 
 fn respond(state: &State, method: &str, path: &str) -> (u16, Value) {
     if state.forbidden.is_some_and(|part| path.contains(part)) {
-        return (403, status(403, "Forbidden", &format!("user \"test\" cannot do this: {path}")));
+        let verb = if method == "POST" { "create" } else { "get" };
+        return (403, status(403, "Forbidden", &format!("User \"test\" cannot {verb} resource {path}")));
     }
     let line = format!("{method} {path}");
     if let Some((_, code, body)) = state.objects.iter().find(|(part, ..)| line.contains(part)) {

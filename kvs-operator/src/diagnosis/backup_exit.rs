@@ -4,9 +4,11 @@
 //! reader can't change the container's command.
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
+use kube::ResourceExt;
 use kvs_protocol::termination::{Refusal, TerminationMessage};
 use serde_json::Value;
 
+use crate::names;
 use crate::pod_layout::{BACKUP_MOUNT, RESTORE_IF_EMPTY_FLAG};
 use crate::problem::Problem;
 
@@ -14,17 +16,21 @@ use crate::problem::Problem;
 const USAGE_EXIT_CODE: i32 = 2;
 
 /// The field of the spec that has caused a restore.
-#[derive(Clone, Copy)]
 pub(super) enum RestoreField {
     Bootstrap,
-    RestoreIfEmpty,
+    /// Has the words with which `kubectl kvs` names the store.
+    RestoreIfEmpty(String),
 }
 
 impl RestoreField {
     pub(super) fn of(pod: &Pod) -> Self {
         let containers = pod.spec.iter().flat_map(|pod| pod.init_containers.iter().flatten());
         let mut words = containers.flat_map(|container| container.command.iter().flatten());
-        if words.any(|word| word == RESTORE_IF_EMPTY_FLAG) { Self::RestoreIfEmpty } else { Self::Bootstrap }
+        if !words.any(|word| word == RESTORE_IF_EMPTY_FLAG) {
+            return Self::Bootstrap;
+        }
+        let store = pod.labels().get(names::INSTANCE).cloned().unwrap_or_default();
+        Self::RestoreIfEmpty(format!("{store} --namespace {}", pod.namespace().unwrap_or_default()))
     }
 }
 
@@ -110,9 +116,9 @@ pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) ->
     if let Some(refusal) = detail.map_or_else(|| Refusal::of_older_text(&text), |name| name.parse().ok()) {
         let message = match field {
             RestoreField::Bootstrap => explain_refusal(refusal, &text),
-            RestoreField::RestoreIfEmpty => format!(
-                "{text}. The store waits, because archive.restoreIfEmpty is set; to choose the data yourself, see kubectl \
-                 kvs backups, and run kubectl kvs restore --in-place --until"
+            RestoreField::RestoreIfEmpty(store) => format!(
+                "{text}. The store waits, because archive.restoreIfEmpty is set; to choose the data yourself, run kubectl \
+                 kvs restore {store} --in-place --until TIME, with a time from kubectl kvs backups {store}"
             ),
         };
         return Some(Problem::degrades(refusal.into(), message));

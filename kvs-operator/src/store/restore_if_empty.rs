@@ -17,6 +17,7 @@ use crate::crd::{BackupTarget, KvsStore, Restored};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
 use crate::names;
 use crate::problem::Problem;
+use crate::runtime::reporter::Event;
 
 /// The source of a store that is new; `None` for all other stores.
 pub(super) fn source(store: &KvsStore, observed: &Observed) -> Option<BootstrapSource> {
@@ -45,6 +46,25 @@ pub(super) fn waiting(store: &KvsStore, observed: &Observed) -> Option<Problem> 
     let message = "the first member restores the archive, if that has data; after a recent upload, it first waits up to \
                    90 s to see that no other store writes there";
     is_pending.then(|| Problem::waits(WAITING_FOR_MEMBERS, message))
+}
+
+/// Reports how a store has begun, in the reconcile that removes its init container.
+pub(super) fn event(store: &KvsStore, observed: &Observed) -> Option<Event> {
+    if !store.spec.restores_if_empty() || !observed.template().is_some_and(is_first_start) {
+        return None;
+    }
+    match &observed.source {
+        BootstrapSource::Restored(Restored { point: Some(point), .. }) => {
+            Some(Event::normal("ArchiveRestored", format!("the store starts with the data of its archive at {point}")))
+        }
+        BootstrapSource::None => {
+            let path = store.spec.archive.as_ref()?.target.directory(store.metadata.name.as_deref()?);
+            let note =
+                format!("nothing was restored, because the archive's path {path} is empty or the volume has data");
+            Some(Event::normal("NothingRestored", note))
+        }
+        _ => None,
+    }
 }
 
 /// Whether the store, or a former one on its volumes, is past its first start.
@@ -134,7 +154,10 @@ mod tests {
     #[test]
     fn over_an_empty_archive_the_store_gets_the_template_of_any_new_store() {
         let mut observed = after_init_container("");
+        let first_start = observed.clone();
         let started = reconcile(&orders(), &mut observed);
+        let ended = Observed { source: observed.source.clone(), ..first_start };
+        assert!(event(&orders(), &ended).is_some() && event(&orders(), &observed).is_none());
         let mut without_field = orders();
         without_field.spec.archive.as_mut().unwrap().restore_if_empty = None;
         assert_eq!(started, reconcile(&without_field, &mut Observed::default()));

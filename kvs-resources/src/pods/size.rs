@@ -13,7 +13,7 @@ const REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 /// The highest limits of a pod that only streams data. Such a pod needs at most 128 MiB.
 const SMALL_LIMITS: [(&str, &str); 2] = [("cpu", "500m"), ("memory", "256Mi")];
 
-/// What a pod needs. `spec.jobResources` replaces the amounts of all but `Member`.
+/// What a pod needs. `spec.jobResources` overrides single amounts of all but `Member`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Size {
     /// The resources of a member, for a pod that opens the data while the members are stopped.
@@ -28,13 +28,32 @@ impl Size {
     /// The requests and the limits.
     pub fn resources(self, spec: &KvsStoreSpec) -> Resources {
         let of_member = spec.resources.clone().unwrap_or_default();
-        let requests = Some(REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))).into());
-        match (self, &spec.job_resources) {
-            (Self::Member, _) => of_member,
-            (_, Some(given)) => given.clone(),
-            (Self::Burstable, None) => Resources { requests, limits: of_member.limits },
-            (Self::Small, None) => Resources { requests, limits: of_member.limits.map(lowered) },
+        let mut limits = match self {
+            Self::Member => return of_member,
+            Self::Burstable => of_member.limits,
+            Self::Small => of_member.limits.map(lowered),
+        };
+        let mut requests =
+            BTreeMap::from(REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))));
+        let given = spec.job_resources.clone().unwrap_or_default();
+        // A default gives way to a given amount, so that no request is above its limit.
+        for (name, request) in given.requests.into_iter().flatten() {
+            if let Some(limit) = limits.as_mut().and_then(|limits| limits.get_mut(&name))
+                && is_above(&request, limit)
+            {
+                limit.clone_from(&request);
+            }
+            requests.insert(name, request);
         }
+        for (name, limit) in given.limits.into_iter().flatten() {
+            if let Some(request) = requests.get_mut(&name)
+                && is_above(request, &limit)
+            {
+                request.clone_from(&limit);
+            }
+            limits.get_or_insert_default().insert(name, limit);
+        }
+        Resources { requests: Some(requests), limits }
     }
 
     pub(super) fn requirements(self, spec: &KvsStoreSpec) -> ResourceRequirements {
@@ -46,11 +65,16 @@ impl Size {
 /// Lowers each limit to its value in [`SMALL_LIMITS`].
 fn lowered(mut limits: BTreeMap<String, Quantity>) -> BTreeMap<String, Quantity> {
     for (name, highest) in SMALL_LIMITS {
+        let highest = Quantity(highest.to_owned());
         if let Some(limit) = limits.get_mut(name)
-            && Amount::parse(&limit.0).ok() > Amount::parse(highest).ok()
+            && is_above(limit, &highest)
         {
-            *limit = Quantity(highest.to_owned());
+            *limit = highest;
         }
     }
     limits
+}
+
+fn is_above(one: &Quantity, other: &Quantity) -> bool {
+    Amount::parse(&one.0).ok() > Amount::parse(&other.0).ok()
 }

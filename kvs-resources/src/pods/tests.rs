@@ -95,7 +95,8 @@ fn only_a_pod_in_the_place_of_a_member_requests_as_much_as_a_member() {
         json!({"requests": little, "limits": {"cpu": "100m", "memory": "256Mi"}})
     );
     let mut spec = company();
-    spec["jobResources"] = json!({"limits": {"memory": "512Mi"}});
-    assert_eq!(resources(spec.clone(), Size::Small), spec["jobResources"]);
+    spec["jobResources"] = json!({"requests": {"memory": "512Mi"}, "limits": {"cpu": "5m"}});
+    let amounts = json!({"cpu": "5m", "memory": "512Mi"});
+    assert_eq!(resources(spec.clone(), Size::Small), json!({"requests": amounts, "limits": amounts}));
     assert_eq!(resources(spec, Size::Member)["limits"]["memory"], "14Gi");
 }

@@ -48,7 +48,7 @@ fn own_history(target: &Location, store: &str, catalogue: Catalogue) -> Result<C
         let names = if names.is_empty() { "a store without a name" } else { &names };
         return Err(ambiguous(format!(
             "the archive in {target} has no data of {store}, only of {names}; give this store a path of its own, or \
-             name the store to restore in bootstrap.fromStore"
+             restore that data with --from-store"
         )));
     };
     if let Some(end) = own.history(0).last().and_then(Timeline::hand_over) {

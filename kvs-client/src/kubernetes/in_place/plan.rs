@@ -158,6 +158,9 @@ async fn usable_archive(cluster: &Cluster, store: &StoreObject) -> Option<Target
 
 /// Says which of the lost writes another restore can bring back.
 async fn undo(data: &Data, cluster: &Cluster, id: &StoreName, store: &StoreObject, archive: Option<&Target>) -> String {
+    if waits_for_its_archive(store) {
+        return "the archive keeps its other data, so another restore can choose that".to_owned();
+    }
     let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
     let Some(archive) = archive else { return format!("the store has no current archive; {backup}") };
     let can_add = archive.is_bucket() || archive.is_beside(&data.target);
@@ -203,8 +206,17 @@ async fn check(
     ])
 }
 
+/// Whether `archive.restoreIfEmpty` has found no data that it may restore by itself.
+fn waits_for_its_archive(store: &StoreObject) -> bool {
+    let refusals = [reasons::BACKUP_AMBIGUOUS, reasons::TIME_NOT_ARCHIVED];
+    store.spec.restores_if_empty() && refusals.iter().any(|reason| store.has_reason(ConditionType::Degraded, reason))
+}
+
 /// The writes that a restore to the time `at_ms` drops. `keys` is the store's present number of keys.
 fn loss(store: &StoreObject, at_ms: Option<u64>, is_latest: bool, keys: Option<u64>) -> String {
+    if waits_for_its_archive(store) {
+        return "nothing, because the store has not started".to_owned();
+    }
     if !standby::is_handed_over(store) {
         let since = at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
         let present = keys.map(|keys| format!("; the store has {keys} keys now"));

@@ -76,6 +76,11 @@ impl Claim {
                  continues with the new data after {seconds:.0} s without an upload to {id}. If a running store writes \
                  this path, give the new store a path of its own"
             ),
+            None if self.heir.is_some() => format!(
+                "the store was restored from this archive, and continues it after {seconds:.0} s without an upload to {id}, \
+                 as after the loss of the former store. If that store still runs, the path belongs to another store, so \
+                 give this one a path of its own"
+            ),
             None => format!(
                 "the path belongs to another store, which writes {id}, so nothing is archived; if that store is lost or \
                  stopped, this one takes over after {seconds:.0} s; otherwise give this store a path of its own"

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use crate::company::Company;
 use crate::doctor::plugin;
-use crate::incidents::wait_until_degraded;
+use crate::incidents::{wait_for_event, wait_until_degraded};
 use crate::s3_server::S3Server;
 
 /// The time limit of a step that restores, or that waits for the path of an archive.
@@ -51,6 +51,7 @@ async fn live_in(company: &Company, namespace: &Namespace) -> TestResult {
     wait_for(&store, "Ready").await?;
     assert_has_all(&store, "lost", acknowledged).await?;
     assert_eq!(store.get("order/1").await?, "kept");
+    wait_for_event(&store, "ArchiveRestored: ").await?;
     wait_for(&store, "Archiving").await?;
     user.run("doctor orders").await.map(drop)
 }

@@ -247,7 +247,7 @@ pub(super) async fn wait_until_healthy(store: &Store) -> TestResult {
 }
 
 /// Waits for an event of the store that contains this text, in the format `Reason: note`.
-async fn wait_for_event(store: &Store, expected: &str) -> TestResult {
+pub(super) async fn wait_for_event(store: &Store, expected: &str) -> TestResult {
     let events = Api::<Event>::namespaced(store.namespace.cluster.client.clone(), &store.namespace.name);
     until(format!("an event contains '{expected}'"), READY_LIMIT, async || {
         let list = events.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing events"))?;
