@@ -30,11 +30,28 @@ fn times_are_taken_as_people_type_them() {
         ("2026-02-27 14:02:30 -0500", "2026-02-27T19:02:30Z"),
         ("10m ago", "2026-03-01T08:50:00Z"),
         ("1 hour 5 minutes ago", "2026-03-01T07:55:00Z"),
+        ("1h", "2026-03-01T08:00:00Z"),
+        ("2026-03-01", "2026-02-28T18:30:00Z"),
+        ("1772353927", "2026-03-01T08:32:07Z"),
+        ("1772353927.2961", "2026-03-01T08:32:07.296Z"),
+        ("1772353927296", "2026-03-01T08:32:07.296Z"),
+        ("[2026-03-01 14:02:07,296:", "2026-03-01T08:32:07.296Z"),
+        ("01 Mar 2026 14:02:07.296", "2026-03-01T08:32:07.296Z"),
+        ("[01/Mar/2026:08:32:07 +0000]", "2026-03-01T08:32:07Z"),
+        ("2026/03/01 14:02:07", "2026-03-01T08:32:07Z"),
+        ("2026-03-01 09:32:07.296 +0100 CET", "2026-03-01T08:32:07.296Z"),
+        ("Sun, 01 Mar 2026 08:32:07 GMT", "2026-03-01T08:32:07Z"),
+        ("Sun Mar  1 08:32:07 UTC 2026", "2026-03-01T08:32:07Z"),
+        ("Dec 31 14:02:07", "2025-12-31T08:32:07Z"),
+        // The status page.
+        ("2026-03-01 03:32:07.296 -05:00", "2026-03-01T08:32:07.296Z"),
     ] {
         assert_eq!(parse(text), Ok(Until::Time(ms(expected))), "{text}");
     }
-    for printed in [zone.plain(now), zone.exact(now), Zone::named("Z").unwrap().plain(now)] {
-        assert_eq!(parse(&printed), Ok(Until::Time(now)), "{printed}");
+    for at in [now, now + 250] {
+        for printed in [zone.plain(at), zone.exact(at), Zone::named("Z").unwrap().plain(at)] {
+            assert_eq!(parse(&printed), Ok(Until::Time(at)), "{printed}");
+        }
     }
     for until in [
         Until::Latest,
@@ -45,7 +62,18 @@ fn times_are_taken_as_people_type_them() {
     ] {
         assert_eq!(parse(&until.to_string()), Ok(until));
     }
-    for wrong in ["", "14", "10m", "25:00", "2026-03-01", "14:02 Mars", "soon", "2025-10-26 02:30 Europe/Berlin"] {
+    for wrong in [
+        "",
+        "14",
+        "+10m",
+        "25:00",
+        "3/1/2026 14:02",
+        "01/03/26 14:02",
+        "202603011402",
+        "14:02 Mars",
+        "soon",
+        "2025-10-26 02:30 Europe/Berlin",
+    ] {
         assert!(parse(wrong).is_err(), "{wrong}");
     }
 }

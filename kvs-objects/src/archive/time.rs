@@ -1,5 +1,7 @@
 //! Reads times as people type them, and prints them with their zone. Times are milliseconds since 1970.
 
+mod logs;
+
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -65,9 +67,9 @@ impl Zone {
         let time = timestamp(at).to_zoned(self.0.clone());
         let has_name = time.strftime("%Z").to_string().starts_with(char::is_alphabetic);
         time.strftime(match time.offset().is_zero() {
-            true => "%F %T UTC",
-            false if has_name => "%F %T %Z (%:z)",
-            false => "%F %T %:z",
+            true => "%F %T%.f UTC",
+            false if has_name => "%F %T%.f %Z (%:z)",
+            false => "%F %T%.f %:z",
         })
         .to_string()
     }
@@ -171,13 +173,18 @@ fn timestamp(at: u64) -> Timestamp {
 }
 
 fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, String> {
-    if let Ok(time) = text.parse() {
+    let text = logs::without_punctuation(text);
+    if let Some(time) = text.parse().ok().or_else(|| logs::unix_time(text)) {
         return Ok(time);
     }
-    if let Some(span) = text.parse::<Span>().ok().filter(|span| span.is_negative()) {
-        let earlier = span.to_duration(SpanRelativeTo::days_are_24_hours()).and_then(|span| now.checked_add(span));
-        return earlier.map_err(|_| EXAMPLES.to_owned());
+    // `14:02:30` is a span too, and `+1h` would be in the future.
+    let is_past = |span: &Span| span.is_negative() || !text.contains([':', '+']);
+    if let Some(span) = text.parse::<Span>().ok().filter(is_past) {
+        let span = span.abs().to_duration(SpanRelativeTo::days_are_24_hours());
+        return span.and_then(|span| now.checked_sub(span)).map_err(|_| EXAMPLES.to_owned());
     }
+    let rewritten = logs::with_iso_date(text, now.to_zoned(zone.clone()).date());
+    let text = rewritten.as_deref().unwrap_or(text);
     // An abbreviation names several zones, so only that of the user's zone is known.
     let text = text.strip_suffix(&now.to_zoned(zone.clone()).strftime(" %Z").to_string()).unwrap_or(text);
     // `plain` prints the offset in parentheses, after the abbreviation of the zone.
@@ -200,7 +207,8 @@ fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, 
         _ if let Some(rest) = text.strip_prefix("today") => (Some(today), rest),
         _ => (None, text.as_str()),
     };
-    let clock = clock.replace(' ', "");
+    let clock = if date.is_some() && clock.is_empty() { "0:00".to_owned() } else { clock.replace(' ', "") };
+    let clock = clock.replace(',', ".");
     let formats = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p", "%I%p"];
     let clock = formats.iter().find_map(|format| Time::strptime(format, &clock).ok()).ok_or(EXAMPLES)?;
     let on = |date: Date| {

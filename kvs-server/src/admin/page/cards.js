@@ -1,7 +1,7 @@
 // Builds the cards that show the present state: how to connect, hints, the group, and the data of this server.
 
 import { bar, card, dot, element, facts, table } from "./elements.js";
-import { age, bytes, count, counted, memberName, percent } from "./format.js";
+import { age, bytes, count, counted, exactTime, memberName, percent } from "./format.js";
 import { isLate, volumeWarning } from "./verdict.js";
 
 /** @typedef {import("./status").Status} Status */
@@ -164,7 +164,7 @@ export function archive({ replication }) {
   const { rangeMs, gaps, lastGapMs, isHalted, formerDataMs, problem } = replication.archive;
   const fault = isHalted ? "halted" : rangeMs ? "late" : "no base yet";
   /** @param {number | undefined} at */
-  const time = (at) => (at ? new Date(at).toLocaleString(undefined, { timeZoneName: "short" }) : "none");
+  const time = (at) => (at ? exactTime(at) : "none");
   return card(
     "Archive",
     [isLate(replication.archive) ? dot("warn", fault) : dot("good", "current")],

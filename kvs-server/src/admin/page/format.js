@@ -43,3 +43,13 @@ export const clock = (time) => new Date(time).toLocaleTimeString();
 
 /** A member's address, or only the name of its pod. @param {string} address */
 export const memberName = (address) => address.replace(/^([a-z][^.]*)\..*\.svc\b.*/, "$1");
+
+/**
+ * A local time that `--until` takes, such as `2026-03-01 14:02:07.296 +05:30`.
+ * @param {number} time in milliseconds since 1970
+ */
+export function exactTime(time) {
+  const offset = -new Date(time).getTimezoneOffset() * 60_000;
+  const local = new Date(time + offset).toISOString().replace("T", " ").slice(0, -1);
+  return `${local} ${offset < 0 ? "-" : "+"}${new Date(Math.abs(offset)).toISOString().slice(11, 16)}`;
+}
