@@ -23,7 +23,7 @@ Exit codes:
   7  wrong data: bad input, over a limit, or damaged on the server's disk
   8  Kubernetes: no access, no such store, no ready pod; doctor: something is wrong
   9  watch: changes were missed; scan again
-  130  interrupted (Ctrl-C); 143 after SIGTERM";
+  130  interrupted (Ctrl-C); 143 after SIGTERM, 129 after SIGHUP";
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]

@@ -1,12 +1,12 @@
-//! Handles SIGINT (Ctrl-C) and SIGTERM. Either signal ends the program at once, with exit code 130 or 143. Only at the
-//! prompt on a terminal, SIGINT cancels the current line instead. A command that must clean up can defer the first
-//! signal with [`DeferredSignals`].
+//! Handles SIGINT (Ctrl-C), SIGTERM and SIGHUP (a closed terminal). Each ends the program at once, with exit code 130,
+//! 143 or 129. Only at the prompt on a terminal, SIGINT cancels the current line instead. A command that must clean up
+//! can defer the first signal with [`DeferredSignals`].
 //!
-//! Invariants: both signals have a handler, because the kernel ignores a signal without one for process 1 of a
+//! Invariants: the signals have a handler, because the kernel ignores a signal without one for process 1 of a
 //! container. A separate thread waits for them, so they work while the command is blocked, for example on a full pipe.
-//! After a signal, the server may still apply a request that was already sent.
+//! After a signal, the server may still apply a request that was already sent. Under `nohup`, SIGHUP stays ignored.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,6 +22,10 @@ use crate::output::{self, Output};
 
 /// The exit code after SIGTERM, as a shell reports it for a process without a handler.
 pub(crate) const TERMINATED: u8 = 143;
+/// The exit code after SIGHUP.
+const HUNG_UP: u8 = 129;
+/// The exit code after SIGINT.
+const INTERRUPTED: u8 = 130;
 /// The time limit for the last output, which can block.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Turns off the bracketed paste mode of the line editor, and ends the line.
@@ -39,19 +43,24 @@ static DEFERRED: SetOnce<u8> = SetOnce::const_new();
 /// Installs the handlers. `format` is the format of the message after SIGINT.
 pub(crate) fn handle_signals(format: Output) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (mut terminate, mut interrupt) = {
-        let _context = runtime.enter();
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?)
-    };
+    let context = runtime.enter();
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut hangup = if is_hangup_ignored() { None } else { Some(signal(SignalKind::hangup())?) };
+    drop(context);
     let wait = async move {
         let code = loop {
             let code = tokio::select! {
                 _ = terminate.recv() => TERMINATED,
-                _ = interrupt.recv() => Error::Interrupted.exit_code(),
+                _ = interrupt.recv() => INTERRUPTED,
+                Some(()) = async { hangup.as_mut()?.recv().await } => HUNG_UP,
             };
-            if code != TERMINATED && PROMPT_TERMINAL.get().is_some() {
+            if code == INTERRUPTED && PROMPT_TERMINAL.get().is_some() {
                 CANCELLED.notify_waiters();
-            } else if !DEFERS.load(Ordering::SeqCst) || DEFERRED.set(code).is_err() {
+            } else if !DEFERS.load(Ordering::SeqCst) {
+                break code;
+            } else if DEFERRED.set(code).is_err() && code != HUNG_UP {
+                // Only a user's second signal ends the clean-up. A closed terminal and its shell each send SIGHUP.
                 break code;
             }
         };
@@ -61,6 +70,14 @@ pub(crate) fn handle_signals(format: Output) -> io::Result<()> {
     std::thread::Builder::new().name("signals".into()).spawn(move || runtime.block_on(wait)).map(drop)
 }
 
+/// Whether the program was started with SIGHUP ignored, as by `nohup`. Without `/proc`, only a terminal on standard
+/// error rules that out.
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.map_or_else(|| !io::stderr().is_terminal(), |mask| mask & 1 == 1)
+}
+
 /// Reports an interruption, and leaves the terminal usable for the shell.
 fn finish_output(code: u8, format: Output) {
     output::clear_redrawn();
@@ -68,7 +85,7 @@ fn finish_output(code: u8, format: Output) {
         // The program is about to exit, so a failure can't be handled.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, mode);
         let _ = output::is_redrawable(&io::stdout()).then(|| output::write(&[LEAVE_EDITOR]));
-    } else if code != TERMINATED {
+    } else if code == INTERRUPTED {
         output::print_error(&Error::Interrupted, format);
     }
 }
@@ -89,7 +106,7 @@ pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T, Error>
 }
 
 /// While this value exists, the first signal only cancels [`Self::interruptible`] work, so that the command can delete
-/// what it created. A second signal ends the program at once.
+/// what it created. A second SIGINT or SIGTERM ends the program at once.
 pub(crate) struct DeferredSignals(&'static SetOnce<u8>);
 
 impl DeferredSignals {
@@ -112,8 +129,8 @@ impl DeferredSignals {
         tokio::select! {
             biased;
             code = self.0.wait() => match *code {
-                TERMINATED => Err(Error::Reported(TERMINATED)),
-                _ => Err(Error::Interrupted),
+                INTERRUPTED => Err(Error::Interrupted),
+                code => Err(Error::Reported(code)),
             },
             result = work => result,
         }

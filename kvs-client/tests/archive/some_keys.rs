@@ -7,9 +7,9 @@ use kvs_testing::Running;
 use kvs_testing::resp::{Client, Reply, bulk};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Scene, WRITES, content, moment, progress};
+use super::{Scene, WRITES, content, moment, progress, spawn};
 use crate::support::shards::Shards;
-use crate::support::{Server, run, until};
+use crate::support::{Server, programs, run, until};
 
 /// The fields of a hash that is larger than the queue of an import.
 const FIELDS: i64 = 1_500;
@@ -141,9 +141,13 @@ fn a_key_stays_whole_through_interruptions_an_eviction_and_a_second_user() {
         Running(command.stdout(Stdio::null()).spawn().unwrap())
     };
     // Each step: whether the import has begun, and the signal. Without one, the incomplete copy is removed.
-    for (is_importing, signal) in
-        [(false, Some(Signal::INT)), (false, Some(Signal::KILL)), (true, Some(Signal::TERM)), (true, None)]
-    {
+    for (is_importing, signal) in [
+        (false, Some(Signal::INT)),
+        (false, Some(Signal::KILL)),
+        (true, Some(Signal::TERM)),
+        (true, Some(Signal::HUP)),
+        (true, None),
+    ] {
         client.run("SET big present");
         let mut restore = start();
         let pid = Pid::from_child(&restore.0);
@@ -167,6 +171,20 @@ fn a_key_stays_whole_through_interruptions_an_eviction_and_a_second_user() {
     }
     assert_eq!([start(), start()].map(|mut restore| restore.0.wait().unwrap().code()), [Some(0); 2]);
     assert_eq!(["HLEN big", "DBSIZE"].map(|line| client.run(line)), [FIELDS, 1].map(Reply::Number));
+}
+
+#[test]
+fn an_archiver_under_nohup_outlives_its_terminal() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let mut nohup = kvs_testing::clean_command(std::path::PathBuf::from("/usr/bin/nohup"));
+    nohup.arg(programs().join("kvs-client")).arg(format!("--addr={}", server.addr));
+    let mut archiver = spawn(nohup.args(["archive", "--interval=50ms"]).arg(scene.path("target")));
+    scene.wait_until_archived();
+    kill_process(Pid::from_child(&archiver.0), Signal::HUP).unwrap();
+    server.succeed("set later write");
+    scene.wait_until_archived();
+    assert_eq!(archiver.0.try_wait().unwrap(), None);
 }
 
 #[test]
