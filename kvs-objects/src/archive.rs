@@ -17,6 +17,7 @@
 //! * The marks of an object of the log are written before it, and the mark of a base after it.
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
+pub mod backlog;
 mod catalogue;
 #[doc(hidden)]
 pub mod changes;

@@ -21,7 +21,9 @@ pub mod origin;
 #[doc(hidden)]
 pub mod selection;
 pub mod shards;
+mod source;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 pub use error::{Cause, InvalidLocation, ServiceError};
 pub use location::{Location, Object};
+pub use source::Source;

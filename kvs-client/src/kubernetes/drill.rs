@@ -5,14 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use kvs_objects::archive::time::Zone;
-use kvs_objects::origin::Origin;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::backups::{Listed, Reader};
 use super::scratch::{self, Scratch};
+use super::source::{Data, Request};
 use super::target::Target;
-use super::{collect, shards, source};
+use super::{collect, shards};
 use crate::arguments::DrillFlags;
 use crate::cluster::StoreName;
 use crate::connection::api_server::Cluster;
@@ -27,7 +26,8 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let store = cluster.store_if_any(&id.name).await?;
     shards::require_whole(&store, id)?;
     let reader = Reader { cluster, store: &store, image: flags.image.as_deref(), limit };
-    let (backup, source, bootstrap) = choose(&reader, id, flags).await?;
+    let Data { listed: backup, target: source, bootstrap, .. } =
+        Data::find(&reader, id, &Request::of_drill(flags)?).await?;
     let mut spec = scratch::spec(&store, bootstrap, backup.shard_count());
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
@@ -57,27 +57,6 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let object = json!({"ok": true, "store": id.to_string(), "backup": backup, "keys": keys, "seconds": seconds});
     output.report(&escape::line(&text), &object)?;
     deleted
-}
-
-/// The backup or the point of the archive to restore: its description, where it is, and the value of `bootstrap`.
-async fn choose(reader: &Reader<'_>, id: &StoreName, flags: &DrillFlags) -> Result<(Listed, Target, Value), Error> {
-    let from_store = flags.from_store.as_deref();
-    let Some(until) = flags.until.as_deref().map(source::until).transpose()? else {
-        let target = Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name);
-        let backup = source::newest(reader, &target, id, from_store).await?;
-        let target = target.at(&backup.path);
-        return Ok((backup, target.clone(), target.to_spec()));
-    };
-    let target = Target::find_archive(reader.store, &id.name, &flags.target)?;
-    let point = source::point(reader, &target, until, id, from_store).await?;
-    let (path, origin) =
-        (target.path().unwrap_or_default().to_owned(), Origin { store: point.store.clone(), ..Origin::default() });
-    let (completed, bootstrap) = (Zone::local().exact(point.at_ms), source::bootstrap(&target, &point));
-    Ok((
-        Listed { path, completed, bytes: point.bytes, origin, shards: point.shards, started: None, keys: None },
-        target,
-        bootstrap,
-    ))
 }
 
 /// Waits until the scratch store is ready. Returns its number of keys, if the user may forward a port to ask for it.

@@ -4,13 +4,13 @@
 //! Invariants: no existing store is changed. The new store is running and managed, even if the old store is
 //! hibernated or paused.
 
-use kvs_objects::archive::Until;
+use kvs_objects::Source;
 use kvs_objects::archive::time::Zone;
 use serde_json::{Value, json};
 
 use super::backup::State;
 use super::backups::Reader;
-use super::source;
+use super::source::{Data, Request};
 use super::target::Target;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
@@ -49,10 +49,12 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
         );
         return Err(ClusterError::WrongState(cause).into());
     }
-    let NewStore { from, model, mut spec } = match (&flags.from, &flags.until) {
-        (Some(from), _) => of_backup(cluster, from, flags).await?,
-        (None, Some(until)) => of_archive(cluster, id, source::until(until)?, flags).await?,
-        (None, None) => of_target(cluster, &id.name, flags).await?,
+    let request = Request::of_restore(flags)?;
+    // The new store chooses a backup itself, so only a point needs a Job.
+    let NewStore { from, model, mut spec } = match (request.source, request.backup) {
+        (Source::Point(_), _) => of_archive(cluster, id, &request, flags).await?,
+        (_, Some(from)) => of_backup(cluster, from, flags).await?,
+        (_, None) => of_target(cluster, &id.name, flags).await?,
     };
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
@@ -62,10 +64,10 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
     let Some(limit) = flags.wait.limit() else {
         return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
     };
-    let backup = match (flags.newest, &flags.until) {
-        (true, _) => "the newest backup in",
-        (false, Some(_)) => "the archive in",
-        (false, None) => "backup",
+    let backup = match request.source {
+        Source::Newest => "the newest backup in",
+        Source::Point(_) => "the archive in",
+        Source::Backup => "backup",
     };
     let (awaited, next) = (format!("{id} is ready with the data of {backup} {from}"), id.plugin("doctor"));
     let poll = async || Ok(cluster.store(&id.name).await?.ready());
@@ -75,20 +77,25 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
 }
 
 /// Describes a store that starts from a point of an archive.
-async fn of_archive(cluster: &Cluster, id: &StoreName, until: Until, flags: &RestoreFlags) -> Result<NewStore, Error> {
+async fn of_archive(
+    cluster: &Cluster,
+    id: &StoreName,
+    request: &Request<'_>,
+    flags: &RestoreFlags,
+) -> Result<NewStore, Error> {
     let model = match &flags.like {
         Some(like) => cluster.store(like).await?,
         None => StoreObject::missing(""),
     };
     let owner = StoreName { name: flags.like.clone().unwrap_or_else(|| id.name.clone()), ..id.clone() };
-    let target = Target::find_archive(&model, &owner.name, &flags.target)?;
     let reader = Reader { cluster, store: &model, image: None, limit: flags.wait.limit_of_a_step() };
-    let point = source::point(&reader, &target, until, &owner, flags.from_store.as_deref()).await?;
-    let mut spec = spec(&model, source::bootstrap(&target, &point));
-    if let Some(last) = point.shards.iter().max().filter(|_| model.spec.shards.is_none()) {
-        spec["shards"] = (last + 1).into();
+    let Data { target, bootstrap, listed, point, .. } = Data::find(&reader, &owner, request).await?;
+    let mut spec = spec(&model, bootstrap);
+    if let Some(count) = listed.shard_count().filter(|_| model.spec.shards.is_none()) {
+        spec["shards"] = count.into();
     }
-    Ok(NewStore { from: format!("{} as of {}", target.describe(), point.describe(&Zone::local())), model, spec })
+    let time = point.map_or(listed.completed, |point| point.describe(&Zone::local()));
+    Ok(NewStore { from: format!("{} as of {time}", target.describe()), model, spec })
 }
 
 /// Describes a store that starts from a directory.

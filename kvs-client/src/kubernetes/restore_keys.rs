@@ -14,7 +14,7 @@ use super::backups::{Reader, default_image};
 use super::job::{self, Job};
 use super::scratch::{self, Scratch};
 use super::shards;
-use super::source::Data;
+use super::source::{Data, Request};
 use crate::arguments::{ConnectionFlags, RestoreFlags};
 use crate::cluster::{NOT_CONFIRMED, StoreName};
 use crate::connection::api_server::{Cluster, StoreObject};
@@ -51,7 +51,8 @@ pub(super) async fn run(
     let (store, limit) = (&cluster.store(&id.name).await?, flags.wait.limit_of_a_step());
     shards::require_whole(store, id)?;
     let image = default_image(cluster, store).await?;
-    let data = Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, flags).await?;
+    let data =
+        Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, &Request::of_restore(flags)?).await?;
     let (spec, scratch) = (spec(store, &data, flags), Scratch::new(cluster, id, "keys", data.shards));
     let open = |name: &str, security| {
         let store = Store::in_cluster(cluster, name, security);

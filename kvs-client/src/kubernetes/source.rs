@@ -3,15 +3,19 @@
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use kvs_objects::Source;
 use kvs_objects::archive::Until;
+use kvs_objects::archive::backlog::{Backlog, Decision};
 use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::origin::Origin;
+use kvs_protocol::archive::Progress;
 use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::backups::{Listed, Reader};
 use super::collect::server_status;
 use super::target::Target;
-use crate::arguments::RestoreFlags;
+use crate::arguments::{DrillFlags, RestoreFlags, TargetFlags};
 use crate::cluster::{ClusterError, StoreName};
 use crate::connection::api_server::{Cluster, StoreObject, is_pod_ready};
 use crate::connection::retry::Retry;
@@ -24,6 +28,40 @@ use crate::transfer::restore::CHANGES_WAIT;
 /// The archiver uploads the log of an idle store within this time.
 const IDLE_WAIT: Duration = Duration::from_secs(75);
 
+/// The data that a user asks for.
+pub(super) struct Request<'a> {
+    pub(super) source: Source,
+    /// The KvsBackup that names the target of [`Source::Backup`].
+    pub(super) backup: Option<&'a str>,
+    pub(super) target: &'a TargetFlags,
+    pub(super) from_store: Option<&'a str>,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn of_restore(flags: &'a RestoreFlags) -> Result<Self, Error> {
+        let is_newest = flags.newest || flags.from.is_none() && flags.target.path.is_none();
+        let source = source(flags.until.as_deref(), is_newest)?;
+        Ok(Self {
+            source,
+            backup: flags.from.as_deref(),
+            target: &flags.target,
+            from_store: flags.from_store.as_deref(),
+        })
+    }
+
+    pub(super) fn of_drill(flags: &'a DrillFlags) -> Result<Self, Error> {
+        let source = source(flags.until.as_deref(), true)?;
+        Ok(Self { source, backup: None, target: &flags.target, from_store: flags.from_store.as_deref() })
+    }
+}
+
+fn source(until: Option<&str>, is_newest: bool) -> Result<Source, Error> {
+    let parse = |text: &str| {
+        text.parse::<Until>().map_err(|cause| Error::Usage(format!("invalid value '{text}' for --until: {cause}")))
+    };
+    Ok(Source::of_flags(until.map(parse).transpose()?, is_newest))
+}
+
 /// The data to restore.
 pub(super) struct Data {
     pub(super) description: String,
@@ -31,6 +69,10 @@ pub(super) struct Data {
     /// What selects the data in `target`: the flags of `kvs-server restore`, and the value of `spec.bootstrap`.
     pub(super) flags: Vec<String>,
     pub(super) bootstrap: Value,
+    /// The backup, or the point described as one.
+    pub(super) listed: Listed,
+    /// `None` for a backup.
+    pub(super) point: Option<Resolved>,
     pub(super) shards: u32,
     /// The size of the largest part, or an estimate.
     pub(super) bytes: u64,
@@ -41,25 +83,44 @@ pub(super) struct Data {
 }
 
 impl Data {
-    pub(super) async fn find(reader: &Reader<'_>, id: &StoreName, flags: &RestoreFlags) -> Result<Self, Error> {
-        let (from_store, zone) = (flags.from_store.as_deref(), Zone::local());
-        if let Some(until) = &flags.until {
-            let (until, target) = (self::until(until)?, Target::find_archive(reader.store, &id.name, &flags.target)?);
-            let point = point(reader, &target, until, id, from_store).await?;
-            return Ok(Self {
-                description: format!("its state of {} (archive in {})", point.describe(&zone), target.describe()),
-                flags: point.server_flags(),
-                bootstrap: bootstrap(&target, &point),
-                shards: point.shards.iter().max().map_or(1, |last| last + 1),
-                bytes: point.bytes,
-                at_ms: Some(point.at_ms),
-                is_latest: matches!(until, Until::Latest)
-                    && from_store.is_none()
-                    && Target::of_archive(reader.store).as_ref() == Some(&target),
-                target,
-            });
+    pub(super) async fn find(reader: &Reader<'_>, id: &StoreName, request: &Request<'_>) -> Result<Self, Error> {
+        match request.source {
+            Source::Point(until) => Self::of_point(reader, id, request, until).await,
+            Source::Backup | Source::Newest => Self::of_backup(reader, id, request).await,
         }
-        let (target, sha256) = match &flags.from {
+    }
+
+    async fn of_point(reader: &Reader<'_>, id: &StoreName, request: &Request<'_>, until: Until) -> Result<Self, Error> {
+        let zone = Zone::local();
+        let target = Target::find_archive(reader.store, &id.name, request.target)?;
+        let point = point(reader, &target, until, id, request).await?;
+        let listed = Listed {
+            path: target.path().unwrap_or_default().to_owned(),
+            completed: zone.exact(point.at_ms),
+            bytes: point.bytes,
+            origin: Origin { store: point.store.clone(), ..Origin::default() },
+            shards: point.shards.clone(),
+            started: None,
+            keys: None,
+        };
+        Ok(Self {
+            description: format!("its state of {} (archive in {})", point.describe(&zone), target.describe()),
+            flags: point.server_flags(),
+            bootstrap: bootstrap(&target, &point),
+            shards: listed.shard_count().unwrap_or(1),
+            bytes: point.bytes,
+            at_ms: Some(point.at_ms),
+            is_latest: until == Until::Latest
+                && request.from_store.is_none()
+                && Target::of_archive(reader.store).as_ref() == Some(&target),
+            target,
+            listed,
+            point: Some(point),
+        })
+    }
+
+    async fn of_backup(reader: &Reader<'_>, id: &StoreName, request: &Request<'_>) -> Result<Self, Error> {
+        let (target, sha256) = match request.backup {
             Some(from) => {
                 let backup = reader.cluster.backup(from).await?;
                 let incomplete = || ClusterError::WrongState(format!("backup {}/{from} is not complete", id.namespace));
@@ -67,49 +128,39 @@ impl Data {
                     backup.status.path.as_ref().zip(backup.status.sha256.as_ref()).ok_or_else(incomplete)?;
                 (Target::of_backup(&backup).at(path), Some(format!("--sha256={sha256}")))
             }
-            None => (Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name), None),
+            None => (Target::find(reader.cluster, Some(&id.name), request.target).await?.or_in(&id.name), None),
         };
-        let backup = match flags.from.is_some() || flags.target.path.is_some() && !flags.newest {
-            true => named(reader, &target, id).await?,
-            false => newest(reader, &target, id, from_store).await?,
+        let backup = if request.source == Source::Newest {
+            newest(reader, &target, id, request.from_store).await?
+        } else {
+            named(reader, &target, id).await?
         };
         let at = backup.started.as_ref().unwrap_or(&backup.completed).parse::<Timestamp>().ok();
-        let (target, at_ms) = (target.at(&backup.path), at.and_then(|at| u64::try_from(at.as_millisecond()).ok()));
-        let owner = backup
-            .origin
-            .store
-            .as_ref()
-            .filter(|owner| **owner != id.to_string())
-            .map(|owner| format!("store {owner}"));
+        let at_ms = at.and_then(|at| u64::try_from(at.as_millisecond()).ok());
+        let target = target.at(&backup.path);
+        let owner = backup.origin.store.as_ref().filter(|owner| **owner != id.to_string());
         let facts = at_ms
-            .map(|at| zone.plain(at))
+            .map(|at| Zone::local().plain(at))
             .into_iter()
             .chain(backup.keys.map(|keys| format!("{keys} keys")))
-            .chain(owner);
-        let description = format!("the backup {} ({})", target.describe(), facts.collect::<Vec<_>>().join(", "));
-        let (shards, bytes) = (backup.shard_count().unwrap_or(1), backup.bytes / backup.shards.len().max(1) as u64);
-        let bootstrap =
-            flags.from.as_ref().map_or_else(|| target.to_spec(), |name| json!({"backupRef": {"name": name}}));
+            .chain(owner.map(|owner| format!("store {owner}")));
         Ok(Self {
-            description,
+            description: format!("the backup {} ({})", target.describe(), facts.collect::<Vec<_>>().join(", ")),
+            bootstrap: request.backup.map_or_else(|| target.to_spec(), |name| json!({"backupRef": {"name": name}})),
             target,
-            bootstrap,
             flags: sha256.into_iter().collect(),
-            shards,
-            bytes,
+            shards: backup.shard_count().unwrap_or(1),
+            bytes: backup.bytes / backup.shards.len().max(1) as u64,
+            listed: backup,
+            point: None,
             at_ms,
             is_latest: false,
         })
     }
 }
 
-/// Reads the value of `--until`.
-pub(super) fn until(text: &str) -> Result<Until, Error> {
-    text.parse().map_err(|cause| Error::Usage(format!("invalid value '{text}' for --until: {cause}")))
-}
-
 /// The newest backup of a store in a directory.
-pub(super) async fn newest(
+async fn newest(
     reader: &Reader<'_>,
     target: &Target,
     id: &StoreName,
@@ -136,30 +187,30 @@ async fn named(reader: &Reader<'_>, target: &Target, id: &StoreName) -> Result<L
 }
 
 /// The point of the archive in `target`. If the reader's store writes that archive, waits for its last writes first.
-pub(super) async fn point(
+async fn point(
     reader: &Reader<'_>,
     target: &Target,
     until: Until,
     id: &StoreName,
-    from_store: Option<&str>,
+    request: &Request<'_>,
 ) -> Result<Resolved, Error> {
-    if Target::of_archive(reader.store).as_ref() == Some(target) {
-        match until {
-            Until::Time(at) if at <= time::now() => drop(drain(reader.cluster, reader.store, at, IDLE_WAIT).await),
-            Until::Time(_) | Until::LatestBy(_) => {}
-            Until::Latest | Until::BeforeFlush(_) => match last_writes(reader.cluster, reader.store).await {
-                Some(lack) if matches!(until, Until::BeforeFlush(None)) => {
-                    let cause = format!(
-                        "{lack}, so it may lack the last flush; wait until it has caught up, or name a time that `{}` lists",
-                        id.plugin("backups")
-                    );
-                    return Err(ClusterError::WrongState(cause).into());
-                }
-                lack => lack.iter().for_each(|lack| print_info(&escape::line(lack))),
-            },
+    let limit = match until {
+        Until::Time(at) if at <= time::now() => Some(IDLE_WAIT),
+        Until::Time(_) | Until::LatestBy(_) => None,
+        Until::Latest | Until::BeforeFlush(_) => Some(CHANGES_WAIT),
+    };
+    if let Some(limit) = limit.filter(|_| Target::of_archive(reader.store).as_ref() == Some(target)) {
+        match drain(reader.cluster, reader.store, until, limit).await {
+            Decision::Current | Decision::Wait => {}
+            Decision::Warn(lack) => print_info(&escape::line(&lack)),
+            Decision::Refuse { missing, cause } => {
+                let advice =
+                    format!("wait until it has caught up, or name a time that `{}` lists", id.plugin("backups"));
+                return Err(ClusterError::WrongState(format!("{cause}, so it may lack {missing}; {advice}")).into());
+            }
         }
     }
-    reader.resolve(target, until, id, from_store).await
+    reader.resolve(target, until, id, request.from_store).await
 }
 
 /// Waits until the archive of a store has its last changes. Returns what the archive lacks if it does not keep up.
@@ -169,46 +220,60 @@ pub(super) async fn last_writes(cluster: &Cluster, store: &StoreObject) -> Optio
 
 /// Like [`last_writes`], for the changes up to the time `at`.
 pub(super) async fn writes_by(cluster: &Cluster, store: &StoreObject, at: u64) -> Option<String> {
-    drain(cluster, store, at, CHANGES_WAIT).await
+    warning(drain(cluster, store, Until::LatestBy(at), CHANGES_WAIT).await)
 }
 
 /// What the archive of a store lacks now, if it does not keep up.
 pub(super) async fn lack(cluster: &Cluster, store: &StoreObject) -> Option<String> {
-    drain(cluster, store, time::now(), Duration::ZERO).await
+    warning(drain(cluster, store, Until::Latest, Duration::ZERO).await)
 }
 
-/// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns what the
-/// archive lacks if it is late or has a problem.
-async fn drain(cluster: &Cluster, store: &StoreObject, at: u64, limit: Duration) -> Option<String> {
+fn warning(decision: Decision) -> Option<String> {
+    if let Decision::Warn(lack) = decision { Some(lack) } else { None }
+}
+
+/// Waits until the archive of a running store reaches `until`, or has not advanced for `limit`.
+async fn drain(cluster: &Cluster, store: &StoreObject, until: Until, limit: Duration) -> Decision {
     let archiving = store
         .condition(reasons::ARCHIVING)
-        .filter(|found| !matches!(&found.reason[..], reasons::HIBERNATED | reasons::HANDED_OVER))?;
+        .filter(|found| !matches!(&found.reason[..], reasons::HIBERNATED | reasons::HANDED_OVER));
+    let Some(archiving) = archiving else { return Decision::Current };
     let reported = (!archiving.holds).then(|| format!("the archive is not current ({})", archiving.summary()));
     let ready = store.status.members.iter().find(|member| member.ready);
     let pod = ready.map_or_else(|| names::member(store.name(), 0), |member| member.name.clone());
+    let asked_ms = time::now();
     let mut retry = Retry::new(limit);
     let mut known = None;
     loop {
-        let Ok(status) = server_status(cluster, &pod).await else { return reported };
+        let Ok(status) = server_status(cluster, &pod).await else {
+            return Backlog { fault: reported, ..Backlog::default() }.decide(until, asked_ms);
+        };
         let archive = status.replication.and_then(|replication| replication.archive).unwrap_or_default();
         let end = archive.range_ms.map(|(_, end)| end);
-        if end >= Some(at) && !archive.is_halted {
-            return None;
+        let backlog = Backlog { end_ms: end.filter(|_| !archive.is_halted), can_wait: true, ..Backlog::default() };
+        if backlog.decide(until, asked_ms) == Decision::Current {
+            return Decision::Current;
         }
         if std::mem::replace(&mut known, end) < end {
             retry.restart();
         }
         if !retry.pause().await {
-            let Some(end) = end.filter(|_| !archive.is_halted) else {
-                return reported.or_else(|| archive.fault(time::now()));
+            let fault = match backlog.end_ms {
+                Some(end) => lateness(cluster, store, archive, end).await,
+                None => reported.or_else(|| archive.fault(time::now())),
             };
-            let is_silent = archive.fault(time::now()).is_some() || is_archiver_down(cluster, store).await;
-            let cause = archive.problem.or_else(|| is_silent.then(|| "the archiver does not report".to_owned()))?;
-            let seconds = time::now().saturating_sub(end).div_ceil(1000);
-            return Some(format!("the archive lacks the writes of the last {seconds} s ({cause})"));
+            return Backlog { can_wait: false, fault, ..backlog }.decide(until, asked_ms);
         }
         retry.announce("the archive gets the last writes");
     }
+}
+
+/// What an archive that ends at `end` lacks, and why; `None` if its store is only idle.
+async fn lateness(cluster: &Cluster, store: &StoreObject, archive: Progress, end: u64) -> Option<String> {
+    let is_silent = archive.fault(time::now()).is_some() || is_archiver_down(cluster, store).await;
+    let cause = archive.problem.or_else(|| is_silent.then(|| "the archiver does not report".to_owned()))?;
+    let seconds = time::now().saturating_sub(end).div_ceil(1000);
+    Some(format!("the archive lacks the writes of the last {seconds} s ({cause})"))
 }
 
 /// Whether the archiver has no ready pod. For a minute, its last report can't be told from that of an idle store.
@@ -218,7 +283,7 @@ pub(super) async fn is_archiver_down(cluster: &Cluster, store: &StoreObject) -> 
 }
 
 /// The value of `spec.bootstrap` for a point of the archive in `target`.
-pub(super) fn bootstrap(target: &Target, point: &Resolved) -> Value {
+fn bootstrap(target: &Target, point: &Resolved) -> Value {
     let mut bootstrap = target.to_spec();
     bootstrap["until"] = point.until.as_str().into();
     if let Some(store) = &point.store {

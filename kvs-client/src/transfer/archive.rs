@@ -34,7 +34,7 @@ use crate::output::print_info;
 
 use base::Bases;
 use members::Members;
-pub(crate) use page::may_have_flush_after;
+pub(crate) use page::entries_after;
 use state::{State, in_thread};
 use tail::Tail;
 

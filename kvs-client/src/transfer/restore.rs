@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kvs_objects::Location;
 use kvs_objects::archive::Until;
+use kvs_objects::archive::backlog::{Backlog, Decision};
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::Wanted;
 use kvs_objects::selection::Selection;
@@ -19,7 +20,7 @@ use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::output::{Output, print_info};
-use crate::transfer::archive::may_have_flush_after;
+use crate::transfer::archive::entries_after;
 use crate::transfer::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
@@ -71,35 +72,41 @@ pub(crate) async fn run(
 
 /// Gives the store's archiver the time to upload the mistake, which may be seconds old.
 async fn wait_for_archive(restore: &mut KeyRestore<'_>, until: Until) -> Result<(), Error> {
-    let at = match until {
-        Until::Time(at) | Until::LatestBy(at) | Until::BeforeFlush(Some(at)) => at.min(time::now()),
-        Until::Latest | Until::BeforeFlush(None) => time::now(),
-    };
+    let asked_ms = time::now();
     let mut retry = Retry::new(CHANGES_WAIT);
-    while let Some(archive) = restore.archive().await.filter(|it| it.range_ms.is_none_or(|(_, end)| end < at)) {
-        retry.announce("the archive gets the last writes");
-        if !retry.pause().await {
-            return if until == Until::BeforeFlush(None) { check_last_flush(restore, archive).await } else { Ok(()) };
+    let mut can_wait = true;
+    while let Some(archive) = restore.archive().await {
+        match backlog(restore, archive, can_wait).await.decide(until, asked_ms) {
+            Decision::Current => break,
+            Decision::Wait => {
+                retry.announce("the archive gets the last writes");
+                can_wait = retry.pause().await;
+            }
+            Decision::Warn(cause) => {
+                print_info(&format!("the archive is not current ({cause}); check that the archiver runs"));
+                break;
+            }
+            Decision::Refuse { missing, cause } => {
+                let advice = "check that the archiver runs and repeat the command, or name a time instead";
+                return Err(Error::Data(format!("the archive may lack {missing} ({cause}); {advice}")));
+            }
         }
     }
     Ok(())
 }
 
-/// Refuses an archive that may lack the last flush. That of an idle store is behind too, so only the store's log shows
-/// an archiver that has just stopped.
-async fn check_last_flush(restore: &mut KeyRestore<'_>, archive: Progress) -> Result<(), Error> {
-    let fault = match archive.fault(time::now()).or(archive.problem) {
-        Some(fault) => fault,
-        None => match may_have_flush_after(&mut restore.session, archive.index).await {
-            Ok(false) => return Ok(()),
-            Ok(true) => "the archiver has not copied the last writes".to_owned(),
+/// The archive of an idle store is behind too, so only the store's log shows an archiver that has just stopped.
+async fn backlog(restore: &mut KeyRestore<'_>, archive: Progress, can_wait: bool) -> Backlog {
+    let fault = archive.fault(time::now()).or(archive.problem);
+    let mut backlog = Backlog { end_ms: archive.range_ms.map(|(_, end)| end), can_wait, fault, log: None };
+    if !can_wait && backlog.fault.is_none() {
+        match entries_after(&mut restore.session, archive.index).await {
+            Ok(log) => backlog.log = Some(log),
             // A token for some databases can't read the log.
             Err(error) => {
-                print_info(&format!("cannot tell whether the archive has the last flush, so check its time: {error}"));
-                return Ok(());
+                print_info(&format!("cannot tell whether the archive is current, so check its time: {error}"))
             }
-        },
-    };
-    let advice = "check that the archiver runs and repeat the command, or name a time instead";
-    Err(Error::Data(format!("the archive may lack the last flush ({fault}); {advice}")))
+        }
+    }
+    backlog
 }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use kvs_engine::backup::Restored;
-use kvs_objects::Location;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Point, Until};
 use kvs_objects::origin::whole_store;
+use kvs_objects::{Location, Source};
 use kvs_protocol::archive::MAX_LAG_MS;
 use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::hand_over::Successor;
@@ -266,11 +266,12 @@ impl Restore {
     fn restore(&self, to: &Path, data_dir: &Path) -> Result<String, ServerError> {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = locate(&self.from)?;
-        let (newest, until, from_store, shard) = (self.newest, self.until, self.wanted_store(), self.shard);
+        let (newest, from_store, shard) = (self.newest, self.wanted_store(), self.shard);
+        let source = Source::of_flags(self.until, newest);
         let progress = watch::Sender::default();
         let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, progress.subscribe())).transpose()?;
         let standby = self.standby.map(|name| (name, &progress));
-        let request = RestoreRequest { from: &from, newest, until, standby, from_store, to, sha256, store, shard };
+        let request = RestoreRequest { from: &from, source, standby, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             self.repeat_choice(to);
             let text = format!(

@@ -8,6 +8,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use kvs_objects::Location;
+use kvs_objects::archive::backlog::{Backlog, Decision, Unarchived};
 use kvs_objects::archive::{Catalogue, Directory, LogWriter, Timeline, Until, checksum_of_entry, time};
 use kvs_protocol::archive::{Event, Page};
 use kvs_protocol::shards::Slots;
@@ -58,14 +59,17 @@ impl LastWrites {
             let cause = format!("the data directory is of shard {found}, not of shard {wanted}; nothing was replaced");
             return Err(ServerError::Configuration(cause));
         }
-        let Some(lack) = &self.lack else { return Ok(()) };
-        let missing = match until {
-            Some(Until::Latest) if self.are_latest => "the latest writes",
-            Some(Until::BeforeFlush(None)) if self.has_flush => "the last flush",
-            _ => {
+        let log =
+            Unarchived { has_changes: self.lack.is_some(), has_flush: self.has_flush, will_be_lost: self.are_latest };
+        let backlog = Backlog { fault: self.lack.clone(), log: Some(log), ..Backlog::default() };
+        // The missing writes don't move a backup, or any other fixed point.
+        let (missing, lack) = match backlog.decide(until.unwrap_or(Until::Time(0)), time::now()) {
+            Decision::Current | Decision::Wait => return Ok(()),
+            Decision::Warn(lack) => {
                 let _ = writeln!(io::stderr(), "warning: the archive lacks {lack}");
                 return Ok(());
             }
+            Decision::Refuse { missing, cause } => (missing, cause),
         };
         let text = format!(
             "the archive lacks {lack}, which may hold {missing}; nothing was replaced; run the server and its archiver \

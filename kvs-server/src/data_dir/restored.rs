@@ -31,10 +31,10 @@ use std::path::Path;
 
 use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
-use kvs_objects::Location;
-use kvs_objects::archive::{Point, Until};
+use kvs_objects::archive::Point;
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::origin::{Wanted, whole_store};
+use kvs_objects::{Location, Source};
 use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::hand_over::{Following, Successor};
 use kvs_protocol::names::EngineName;
@@ -84,15 +84,13 @@ struct Note {
 
 /// The source and target of a restore.
 pub(crate) struct RestoreRequest<'a> {
-    /// The backup, or with `newest` the directory that holds the backups.
+    /// The backup, or the directory that holds the backups or the archive.
     pub(crate) from: &'a Location,
-    /// Whether to restore the newest backup in `from`. Any earlier restore then counts as a restore of that backup.
-    pub(crate) newest: bool,
-    /// The point to restore from the archive in `from`.
-    pub(crate) until: Option<Until>,
+    /// What to read in `from`. Any earlier restore counts as a restore of the newest backup.
+    pub(crate) source: Source,
     /// Follows the archive in `from` until it is handed over to this name, and publishes the progress.
     pub(crate) standby: Option<(Successor, &'a watch::Sender<Following>)>,
-    /// With `newest`, `until` or `standby`, the store whose backup is wanted. By default it is `store`.
+    /// Unless `from` is one backup, the store whose backup is wanted. By default it is `store`.
     pub(crate) from_store: Option<&'a str>,
     /// The data directory.
     pub(crate) to: &'a Path,
@@ -124,9 +122,9 @@ impl RestoreRequest<'_> {
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
     pub(crate) fn run(&self) -> Result<Option<Outcome>, ServerError> {
         let id = match (self.sha256, self.from) {
-            _ if self.newest => None,
+            _ if self.source == Source::Newest => None,
             // A restarted container must not restore another `latest`, so the id has the point as it was asked for.
-            _ if let Some(until) = self.until => Some(self.of_shard(format!("{} {until}", self.from))),
+            _ if let Source::Point(until) = self.source => Some(self.of_shard(format!("{} {until}", self.from))),
             _ if let Some((name, _)) = self.standby => Some(format!("{} standby {name}", self.from)),
             // The user may have deleted the backup after an earlier run restored it.
             (None, Location::Local(path)) if !path.exists() && self.has_restored()? => return Ok(None),
@@ -153,12 +151,13 @@ impl RestoreRequest<'_> {
             return Ok(None);
         }
         self.check_target()?;
-        let backup = if self.newest { choice::newest(self.from, self.wanted())? } else { self.from.clone() };
+        let backup =
+            if self.source == Source::Newest { choice::newest(self.from, self.wanted())? } else { self.from.clone() };
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
-        let mut choice = match self.until {
+        let mut choice = match self.source {
             _ if self.standby.is_some() => Choice::pending(backup),
-            Some(until) => Choice::of_archive(&backup, until, self.wanted(), self.shard)?,
-            None => Choice::of_backup(backup, self.sha256, self.shard)?,
+            Source::Point(until) => Choice::of_archive(&backup, until, self.wanted(), self.shard)?,
+            Source::Backup | Source::Newest => Choice::of_backup(backup, self.sha256, self.shard)?,
         };
         // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };

@@ -18,7 +18,7 @@ use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::kubernetes::backups::{Reader, default_image};
 use crate::kubernetes::collect::server_status;
-use crate::kubernetes::source::Data;
+use crate::kubernetes::source::{Data, Request};
 use crate::kubernetes::target::Target;
 use crate::kubernetes::{nodes, shards, source, standby};
 
@@ -61,7 +61,7 @@ pub(super) async fn find(
     let nodes = nodes(cluster, id, store).await?;
     let image = default_image(cluster, store).await?;
     let reader = Reader { cluster, store, image: Some(&image), limit: flags.wait.limit_of_a_step() };
-    let data = Data::find(&reader, id, flags).await?;
+    let data = Data::find(&reader, id, &Request::of_restore(flags)?).await?;
     let existing = shards::all(store).len();
     if data.shards as usize > existing || data.shards > 1 && store.spec.shards.is_none() {
         return refuse(format!("the data has {0} shards; set spec.shards of {id} to {0} first", data.shards));

@@ -1,6 +1,7 @@
 //! Asks a member for a page of its Raft log.
 
 use kvs_objects::archive::TimelineId;
+use kvs_objects::archive::backlog::Unarchived;
 use kvs_objects::origin::whole_store;
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Event, LogRequest, Page};
 use kvs_protocol::maintenance::Maintenance;
@@ -67,12 +68,14 @@ pub(super) async fn fetch(
     page.ok_or_else(|| Error::Data(format!("the log of {} arrived damaged", session.place())))
 }
 
-/// Whether the log has a flush after an entry, or more entries than one page shows.
-pub(crate) async fn may_have_flush_after(session: &mut Session, index: u64) -> Result<bool, Error> {
+/// Describes the entries after `index`. Those that one page does not show may have any change.
+pub(crate) async fn entries_after(session: &mut Session, index: u64) -> Result<Unarchived, Error> {
     let group = fetch(session, LogRequest::default(), |_| ()).await?.head.group;
     let page =
         fetch(session, LogRequest { after: Some(EntryName { group, index }), ..LogRequest::default() }, |_| ()).await?;
-    Ok(index + page.entries < page.head.index || page.marks.iter().any(|mark| matches!(mark.event, Event::Flush(_))))
+    let has_more = index + page.entries < page.head.index;
+    let has_flush = has_more || page.marks.iter().any(|mark| matches!(mark.event, Event::Flush(_)));
+    Ok(Unarchived { has_changes: has_more || page.has_changes, has_flush, will_be_lost: false })
 }
 
 fn explain(error: Error) -> Error {
