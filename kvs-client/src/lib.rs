@@ -103,7 +103,7 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Command::Import(import) => import::run(&mut session()?, flags.database(variable)?, import, output).await,
         Command::Export(export) => export::run(&mut session()?, flags.database(variable)?, export, output).await,
         Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
-        Command::Backups(flags) => backup::list::run(&flags, output),
+        Command::Backups(backups) => backup::list::run(&backups, flags.db.filter(|_| flags.has_db_flag), output),
         Command::Archive(flags) => archive::run(&mut *session()?, &flags).await,
         Command::Restore(restore) => {
             let selection = restore.keys.selection(flags.database(variable)?.unwrap_or(0), flags.has_db_flag)?;

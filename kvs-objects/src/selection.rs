@@ -1,6 +1,22 @@
 //! Defines `Selection`, the keys that a user wants back from a backup or an archive.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
+
+/// The environment variable that passes a [`Selection`] to `kvs-server restore`, as JSON. An older server ignores it.
+/// A pod template can't set a name that begins with `KVS_`.
+pub const VARIABLE: &str = "ARYAVARTH_RESTORE_SELECTION";
+
+/// Why old data has fewer of the selected keys than a user expects. `kvs-server restore` reports it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Absent {
+    /// The number of selected keys that have expired since.
+    pub expired_keys: u64,
+    /// The other databases that have keys with the selected names.
+    pub other_databases: BTreeSet<u8>,
+}
 
 /// Some keys of one database.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 //!
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
+pub(crate) mod absent;
 mod checksums;
 mod choice;
 mod download;

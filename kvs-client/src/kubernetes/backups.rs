@@ -167,11 +167,14 @@ impl Reader<'_> {
         until: Until,
         id: &StoreName,
         from_store: Option<&str>,
+        database: Option<u8>,
     ) -> Result<Resolved, Error> {
         let zone = Zone::local().offset(if let Until::Time(at) = until { at } else { time::now() });
         let own = name_on_volumes(self.store, id);
         let mut flags = vec![format!("--until={until}"), format!("--own-store={own}"), format!("--zone={zone}")];
         flags.extend(from_store.map(|store| format!("--from-store={store}")));
+        // A client of 0.6.0 ignores this flag here.
+        flags.extend(database.map(|database| format!("--db={database}")));
         let point = objects(&self.read(target, &flags).await?, "point").pop();
         point.ok_or_else(|| {
             ClusterError::WrongState(format!("the Job that has read {} left no result", target.describe())).into()

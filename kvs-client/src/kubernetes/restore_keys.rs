@@ -7,8 +7,10 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1 as batch;
+use kvs_objects::selection::{self, Selection};
+use kvs_resources::pod_layout::SERVER_CONTAINER;
 use kvs_resources::pods::Size;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::backups::{Reader, default_image};
 use super::job::{self, Job};
@@ -16,7 +18,7 @@ use super::scratch::{self, Scratch};
 use super::shards;
 use super::source::{Data, Request};
 use crate::arguments::{ConnectionFlags, RestoreFlags};
-use crate::cluster::{NOT_CONFIRMED, StoreName};
+use crate::cluster::{ClusterError, NOT_CONFIRMED, StoreName};
 use crate::connection::api_server::{Cluster, StoreObject};
 use crate::connection::security::Security;
 use crate::connection::session::{Session, Target};
@@ -51,9 +53,16 @@ pub(super) async fn run(
     let (store, limit) = (&cluster.store(&id.name).await?, flags.wait.limit_of_a_step());
     shards::require_whole(store, id)?;
     let image = default_image(cluster, store).await?;
-    let data =
-        Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, &Request::of_restore(flags)?).await?;
-    let (spec, scratch) = (spec(store, &data, flags), Scratch::new(cluster, id, "keys", data.shards));
+    let request = Request { database: Some(selection.database), ..Request::of_restore(flags)? };
+    let data = Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, &request).await?;
+    let flush = data.point.as_ref().and_then(|point| point.flush);
+    if let Some(other) = flush.and_then(|flush| flush.database).filter(|it| *it != selection.database) {
+        let cause = format!("the last flush is of database {other}, and the image {image} is too old to pass it over");
+        let advice = format!("upgrade the store, or name a time that `{}` lists", id.plugin("backups"));
+        return Err(ClusterError::WrongState(format!("{cause}; {advice}")).into());
+    }
+    let spec = spec(store, &data, flags, selection);
+    let scratch = Scratch::new(cluster, id, "keys", data.shards);
     let open = |name: &str, security| {
         let store = Store::in_cluster(cluster, name, security);
         Router::new(Session::new(Target::Store(Box::new(store)), connection.timeout()))
@@ -70,34 +79,55 @@ pub(super) async fn run(
     let size = spec["storage"]["size"].to_string().replace('"', "");
     let volumes = if data.shards == 1 { "a volume".to_owned() } else { format!("{} volumes", data.shards) };
     let needs = format!("the store {} with {volumes} of {size}, until the keys are read", scratch.name());
-    restore.begin(&data.description, &needs).await?;
+    restore.begin(&data.description, &needs, data.flush_lines()).await?;
 
     let (old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
     let owner = Job::create(cluster, &owner(store, scratch.name(), &image, limit + EXPORT_LIMIT)).await?;
     let mut security = Security::default();
     security.token_file = connection.security.token_file.clone().filter(|_| spec["auth"]["generateToken"] != true);
     let export = async {
-        let expired = scratch.wait_until_ready(&data.target, limit).await?;
+        let report = scratch.wait_until_ready(&data.target, limit).await?;
         let mut session = open(scratch.name(), security);
-        export::selected(&mut session, selection, old.file()?).await.map(|()| expired)
+        export::selected(&mut session, selection, old.file()?).await.map(|()| report)
     };
     let exported = scratch.run(store, spec, Some(&owner), &signals, export).await;
     if let Err(error) = owner.delete().await {
         print_info(&format!("Job {} was not deleted: {error}", owner.name));
     }
-    let (expired, deleted) = exported?;
+    let (report, deleted) = exported?;
     deleted.unwrap_or_else(|error| print_info(&error.to_string()));
     signals.interruptible(async { Ok(()) }).await?;
     drop(signals);
-    restore.finish(&old, expired).await
+    if flush.is_some() && report.absent.is_none() {
+        print_info(
+            "the server or the operator may be too old to tell the flushes of databases apart; if another database was \
+             flushed up to 10 s earlier, these keys are from before that flush",
+        );
+    }
+    restore.finish(&old, &report).await
 }
 
-fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags) -> Value {
+fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags, selection: &Selection) -> Value {
     let mut spec = scratch::spec(store, data.bootstrap.clone(), Some(data.shards).filter(|count| *count > 1));
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
     }
+    // The container that restores the data inherits the variables of the server.
+    let variable = json!({"name": selection::VARIABLE, "value": json!(selection).to_string()});
+    let server = element(&mut spec["podTemplate"]["spec"]["containers"], SERVER_CONTAINER);
+    *element(&mut server["env"], selection::VARIABLE) = variable;
     spec
+}
+
+/// The element of a list with this name. Adds the list and the element if they are missing.
+fn element<'a>(list: &'a mut Value, name: &str) -> &'a mut Value {
+    let mut elements = list.as_array().cloned().unwrap_or_default();
+    let index = elements.iter().position(|element| element["name"] == name).unwrap_or(elements.len());
+    if index == elements.len() {
+        elements.push(json!({"name": name}));
+    }
+    *list = elements.into();
+    &mut list[index]
 }
 
 /// A Job that is complete without a pod, and that Kubernetes deletes after `life`.

@@ -20,6 +20,7 @@ use crate::connection::api_server::{Cluster, Condition, STORE, StoreObject};
 use crate::error::Error;
 use crate::interrupt::DeferredSignals;
 use crate::output::print_info;
+use crate::transfer::restore::Report;
 
 /// How many bytes of the store's name are part of the scratch store's name.
 const NAME_PREFIX_BYTES: usize = 24;
@@ -81,16 +82,16 @@ impl<'a> Scratch<'a> {
         Ok((result?, deleted))
     }
 
-    /// Waits until all shards serve. Returns the number of keys that their restores have reported as expired.
-    pub(super) async fn wait_until_ready(&self, source: &Target, limit: Duration) -> Result<u64, Error> {
+    /// Waits until all shards serve. Returns the sum of the reports of their restores.
+    pub(super) async fn wait_until_ready(&self, source: &Target, limit: Duration) -> Result<Report, Error> {
         let (Self { cluster, stores, .. }, scratch) = (self, self.name());
-        let mut expired = vec![0; stores.len()];
+        let mut reports = vec![None; stores.len()];
         let poll = async || {
-            for (name, expired) in stores.iter().zip(&mut expired) {
+            for (name, report) in stores.iter().zip(&mut reports) {
                 let store = cluster.store_if_any(name).await?;
                 // The operator may replace the pod that has restored the data.
                 let pods = cluster.pods(&store.selector()).await.unwrap_or_default();
-                *expired = pods.iter().find_map(expired_keys).unwrap_or(*expired);
+                *report = report.take().or_else(|| pods.iter().find_map(report_of));
                 let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
                 if let Some(degraded) = store.condition(ConditionType::Degraded).filter(is_final) {
                     let mut cause =
@@ -108,7 +109,11 @@ impl<'a> Scratch<'a> {
             Ok(moving.map_or_else(|| store.ready(), |moving| Err(moving.summary())))
         };
         cluster.wait_or_give_up(&format!("the scratch store {scratch} is ready"), limit, poll).await?;
-        Ok(expired.iter().sum())
+        let mut sum = Report::default();
+        for report in reports.into_iter().flatten() {
+            sum.add(report);
+        }
+        Ok(sum)
     }
 
     /// Deletes the scratch store. Unless the user has interrupted the command, waits until Kubernetes has deleted its PVCs.
@@ -133,10 +138,10 @@ impl<'a> Scratch<'a> {
     }
 }
 
-fn expired_keys(pod: &Value) -> Option<u64> {
+fn report_of(pod: &Value) -> Option<Report> {
     let containers = pod["status"]["initContainerStatuses"].as_array()?.iter();
     let mut messages = containers.filter_map(|container| container["state"]["terminated"]["message"].as_str());
-    messages.find_map(|message| serde_json::from_str::<Value>(message).ok()?["expiredKeys"].as_u64())
+    messages.find_map(|message| serde_json::from_str(message).ok())
 }
 
 /// The spec of `store`, with one member in each shard, which no client can reach. `store` may be missing.

@@ -35,6 +35,8 @@ pub(super) struct Request<'a> {
     pub(super) backup: Option<&'a str>,
     pub(super) target: &'a TargetFlags,
     pub(super) from_store: Option<&'a str>,
+    /// The only database whose flushes count for `before-flush`.
+    pub(super) database: Option<u8>,
 }
 
 impl<'a> Request<'a> {
@@ -46,12 +48,19 @@ impl<'a> Request<'a> {
             backup: flags.from.as_deref(),
             target: &flags.target,
             from_store: flags.from_store.as_deref(),
+            database: None,
         })
     }
 
     pub(super) fn of_drill(flags: &'a DrillFlags) -> Result<Self, Error> {
         let source = source(flags.until.as_deref(), true)?;
-        Ok(Self { source, backup: None, target: &flags.target, from_store: flags.from_store.as_deref() })
+        Ok(Self {
+            source,
+            backup: None,
+            target: &flags.target,
+            from_store: flags.from_store.as_deref(),
+            database: None,
+        })
     }
 }
 
@@ -88,6 +97,11 @@ impl Data {
             Source::Point(until) => Self::of_point(reader, id, request, until).await,
             Source::Backup | Source::Newest => Self::of_backup(reader, id, request).await,
         }
+    }
+
+    /// The lines of a plan that name the flushes after this data.
+    pub(super) fn flush_lines(&self) -> Vec<String> {
+        self.point.as_ref().map(|point| point.flush_lines(&Zone::local())).unwrap_or_default()
     }
 
     async fn of_point(reader: &Reader<'_>, id: &StoreName, request: &Request<'_>, until: Until) -> Result<Self, Error> {
@@ -210,7 +224,7 @@ async fn point(
             }
         }
     }
-    reader.resolve(target, until, id, request.from_store).await
+    reader.resolve(target, until, id, request.from_store, request.database).await
 }
 
 /// Waits until the archive of a store has its last changes. Returns what the archive lacks if it does not keep up.

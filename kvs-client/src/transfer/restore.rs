@@ -2,6 +2,7 @@
 //! wanted keys from there, and imports them. `kubectl kvs restore` does the first two steps in a scratch store.
 
 mod plan;
+mod report;
 mod scratch;
 
 use std::ffi::OsString;
@@ -25,6 +26,7 @@ use crate::transfer::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
 pub(crate) use plan::KeyRestore;
+pub(crate) use report::Report;
 use scratch::Scratch;
 
 /// The archiver uploads new changes within this time.
@@ -42,21 +44,20 @@ pub(crate) async fn run(
     let (target, zone) = (Location::parse(&flags.from)?, Zone::local());
     let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
     let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
+    let mut flushes = Vec::new();
     let (description, size) = match flags.until {
-        None if Resolved::find(&target, Until::Latest, wanted, &zone).is_ok() => {
+        None if Resolved::find(&target, Until::Latest, None, wanted, &zone).is_ok() => {
             let advice = "name a time with --until; `kvs-server history` lists the changes of a key";
             return Err(Error::Usage(format!("{target} is an archive, and not one backup; {advice}")));
         }
         None => (format!("the backup {target}"), "a copy of the backup".to_owned()),
         Some(until) => {
             wait_for_archive(&mut restore, until).await?;
-            let point = Resolved::find(&target, until, wanted, &zone)?;
+            let point = Resolved::find(&target, until, Some(selection.database), wanted, &zone)?;
             if restore.archive().await.is_none() {
                 print_info("the store reports no archive, so this one may belong to another store; check the address");
             }
-            if let Some(flushed) = point.flush.and_then(|flush| flush.database).filter(|it| *it != selection.database) {
-                print_info(&format!("that flush was of database {flushed}, and these keys are of another; check --db"));
-            }
+            flushes = point.flush_lines(&zone);
             source.extend(point.server_flags().into_iter().map(OsString::from));
             let owner = point.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default();
             let description = format!("the state of {} (archive{owner} in {target})", point.describe(&zone));
@@ -64,10 +65,10 @@ pub(crate) async fn run(
         }
     };
     let parent = flags.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
-    restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display())).await?;
+    restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display()), flushes).await?;
     let old = OldKeys::new(&parent)?;
-    let expired = Scratch::create(&parent)?.export(&source, selection, &old).await?;
-    restore.finish(&old, expired).await
+    let report = Scratch::create(&parent)?.export(&source, selection, &old).await?;
+    restore.finish(&old, &report).await
 }
 
 /// Gives the store's archiver the time to upload the mistake, which may be seconds old.

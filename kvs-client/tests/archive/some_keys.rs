@@ -43,6 +43,7 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     WRITES.iter().chain(&more).for_each(|line| drop(client.run(line)));
     server.succeed("--db 1 set cart:1 other");
     let old = content(&server);
+    client.run("SET other-lock mine PX 1000");
     client.run("SET lock mine PX 1000");
     let before = moment();
     for line in ["DEL jobs events cart:2 session", "RPUSH jobs new", "SET cart:1 wrong", "INCR jobs:count"] {
@@ -69,7 +70,8 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     at(&before, "--prefix cart:* --yes", 1, "not a wildcard");
     at(&before, "--prefix= --replace --yes", 2, "empty");
     at(&before, "--replace --yes", 2, "--key");
-    at(&before, "--key lock --yes", 1, "expired since, and not restored: 1 key");
+    at(&before, "--key lock --yes", 1, "expired since, and not restored: 1 key of the selection");
+    at(&before, "--key jobs --db 1 --yes", 1, "try --db 0");
     at("2020-01-01T00:00:00Z", "--key jobs --yes", 7, "the nearest time");
     scene.restore_keys(&server, "--from nowhere --key jobs --yes", 7, "nothing was restored");
     assert_eq!(run(scene.restore_command(&server, "--from TARGET --replace --yes").env("KVS_DB", "0")).code, Some(2));
@@ -89,8 +91,14 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
         "restored",
     );
     assert_eq!(client.run("GET cart:1"), bulk("wrong"));
-    server.succeed("--db 1 redis FLUSHDB");
-    at("before-flush", "--db 1 --yes", 0, "restored 1 key");
+    for line in ["set page 1", "redis FLUSHDB"] {
+        server.succeed(&format!("--db 2 {line}"));
+    }
+    for line in ["--db 1 set cart:2 later", "--db 1 redis FLUSHDB", "--db 2 set page 2", "--db 2 redis FLUSHDB"] {
+        server.succeed(line);
+    }
+    let said = at("before-flush", "--db 1 --yes", 0, "restored 2 keys");
+    assert!(said.matches("\nflush: ").count() == 1 && said.contains("2 keys of database 1\n"), "{said}");
     server.run(["--db", "1", "get", "cart:1"]).assert_prints("other\n");
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: if two points are plausible, none is chosen. The refusal names each in a form that `--until` takes.
 
-use kvs_protocol::archive::{Base, Event, Flush};
+use kvs_protocol::archive::{Base, Event, Flush, MAX_LAG_MS};
 use kvs_protocol::hand_over::Successor;
 use kvs_protocol::termination::Refusal;
 
@@ -11,7 +11,7 @@ use super::history::Break;
 use super::layout::TimelineId;
 use super::records::Start;
 use super::spans::{Span, Spans};
-use super::time::{Until, Zone};
+use super::time::{self, Until, Zone};
 use super::timeline::Timeline;
 
 /// Flushes that follow each other within this time count as one. A client flushes one shard or database at a time.
@@ -28,6 +28,8 @@ pub struct Point {
     pub until: Until,
     /// The flush that follows the point, with the keys of all shards.
     pub flush: Option<Flush>,
+    /// The flushes of the wanted keys after the point, oldest first.
+    pub later_flushes: Vec<Flushed>,
     /// Whether further entries of a shard would move the point.
     pub may_move: bool,
     /// The last time of the present data in the archive.
@@ -89,8 +91,13 @@ impl Catalogue {
 
     /// Finds the point that a user has asked for. A refusal has its times in `zone`.
     pub fn resolve(&self, until: Until, zone: &Zone) -> Result<Point, Refused> {
+        self.resolve_for(None, until, zone)
+    }
+
+    /// Like [`resolve`](Self::resolve). If the user wants keys of one `database`, flushes of the others don't count.
+    pub fn resolve_for(&self, database: Option<u8>, until: Until, zone: &Zone) -> Result<Point, Refused> {
         let spans = self.spans();
-        Resolver { catalogue: self, ranges: spans.ranges(), spans, zone }.resolve(until)
+        Resolver { catalogue: self, ranges: spans.ranges(), spans, database, zone, now: time::now() }.resolve(until)
     }
 
     fn last_break(&self) -> Option<Break<'_>> {
@@ -105,7 +112,10 @@ struct Resolver<'a> {
     catalogue: &'a Catalogue,
     spans: Spans<'a>,
     ranges: Vec<(u64, u64)>,
+    database: Option<u8>,
     zone: &'a Zone,
+    /// Only the text of a refusal depends on it.
+    now: u64,
 }
 
 impl Resolver<'_> {
@@ -134,7 +144,20 @@ impl Resolver<'_> {
             None => self.check_time(at).map_or(Until::LatestBy(at), |()| Until::Time(at)),
         };
         let successor = parts.first().and_then(|part| self.catalogue.timelines[&part.timeline].end?.to);
-        Ok(Point { at, until, flush, may_move, end: self.catalogue.end(), successor, parts })
+        let is_later = |flushed: &Flushed| match parts.iter().find(|part| part.timeline == flushed.timeline) {
+            Some(part) => flushed.index >= part.last || flushed.at > at,
+            None => flushed.at > at,
+        };
+        let mut later_flushes = Vec::from_iter(self.flushes().into_iter().filter(is_later));
+        later_flushes.sort_by_key(|flushed| flushed.at);
+        Ok(Point { at, until, flush, later_flushes, may_move, end: self.catalogue.end(), successor, parts })
+    }
+
+    /// The flushes that can remove the wanted keys.
+    fn flushes(&self) -> Vec<Flushed> {
+        let mut flushes = self.catalogue.flushes();
+        flushes.retain(|it| it.flush.database.zip(self.database).is_none_or(|(flushed, wanted)| flushed == wanted));
+        flushes
     }
 
     /// Refuses a time that has two states, or that may be of another store.
@@ -167,7 +190,7 @@ impl Resolver<'_> {
 
     /// The last flush up to the second of `by`, and those that count as the same one, oldest first.
     fn last_flush(&self, by: Option<u64>) -> Result<Vec<Flushed>, Refused> {
-        let mut flushes = self.catalogue.flushes();
+        let mut flushes = self.flushes();
         flushes.retain(|flushed| by.is_none_or(|by| flushed.at / 1000 <= by / 1000));
         // Without a time, the order of the log decides, because the clock may have been set back.
         let of_shards = flushes.chunk_by(|one, next| by.is_none() && one.timeline.shard == next.timeline.shard);
@@ -209,7 +232,14 @@ impl Resolver<'_> {
 
     /// The refusal for a flush without a mark.
     fn no_flush(&self) -> Refused {
-        let first = self.catalogue.flushes().iter().map(|flushed| flushed.at).min();
+        let first = self.flushes().iter().map(|flushed| flushed.at).min();
+        let last = self.catalogue.flushes().into_iter().max_by_key(|flushed| flushed.at).filter(|_| first.is_none());
+        if let Some(((wanted, other), last)) = self.database.zip(last.and_then(|it| it.flush.database)).zip(last) {
+            let time = self.zone.exact(last.at);
+            return self.missing(&format!(
+                "it has no flush of database {wanted}; its last flush, at {time}, is of database {other}; check --db"
+            ));
+        }
         let flush = first.map(|at| format!("its first one is at {}", self.zone.exact(at)));
         let gap =
             self.ranges.iter().nth_back(1).map(|it| format!("its last gap begins after {}", self.zone.exact(it.1)));
@@ -231,11 +261,32 @@ impl Resolver<'_> {
             1 => "time that works is",
             _ => "times that work are",
         };
-        self.missing(&format!(
-            "it does not cover {}; the nearest {verb} {}",
-            self.zone.exact(at),
-            nearest.join(" and ")
-        ))
+        let time = self.zone.exact(at);
+        if let Some((cause, advice)) = before.filter(|_| after.is_none()).and_then(|end| self.why_it_ends(end, at)) {
+            return self.missing(&format!("{cause}, so it does not cover {time}; {advice}"));
+        }
+        let cause = if before.is_some() { "it has a gap" } else { "its oldest base is newer" };
+        self.missing(&format!("{cause}, so it does not cover {time}; the nearest {verb} {}", nearest.join(" and ")))
+    }
+
+    /// Why the archive has nothing between `end` and `at`, and the next step; `None` if it has entries behind a hole.
+    fn why_it_ends(&self, end: u64, at: u64) -> Option<(String, &'static str)> {
+        let end = self.catalogue.latest().filter(|latest| *latest == end)?;
+        let time = self.zone.exact(end);
+        Some(match self.catalogue.history(0).last().and_then(Timeline::hand_over) {
+            Some(hand_over) => (format!("its store was handed over to {} at {time}", hand_over.to), "restore latest"),
+            None if at > self.now => {
+                (format!("it is only {} now", self.zone.exact(self.now)), "check the date and the zone")
+            }
+            None if self.now > end + MAX_LAG_MS => (
+                format!("its archiver has uploaded nothing after {time}"),
+                "if the store has run since, start the archiver and repeat the command; otherwise restore latest",
+            ),
+            None => (
+                format!("its last upload ends at {time}"),
+                "a running archiver covers that time within a minute, so repeat the command, or restore latest",
+            ),
+        })
     }
 
     fn missing(&self, cause: &str) -> Refused {

@@ -145,6 +145,35 @@ fn shards_are_restored_only_while_they_own_each_slot_once() {
 }
 
 #[test]
+fn before_flush_ignores_the_flushes_of_other_databases() {
+    let of = |index, database| (index, Event::Flush(Flush { database: Some(database), keys: 5 }));
+    let marks = vec![base(2, "0-16383"), of(20, 2), of(23, 1), of(25, 1), of(50, 2)];
+    let archive = catalogue(vec![(0, timeline(&[(1, 90)], marks))]);
+    let resolve = |database, until| archive.resolve_for(database, until, &Zone::named("UTC").unwrap());
+    let spanned = |point: &Point| Vec::from_iter(point.later_flushes.iter().map(|flushed| flushed.at / 1000));
+    let point = resolve(Some(1), Until::BeforeFlush(None)).unwrap();
+    assert_eq!((point.at, spanned(&point)), (23_000, vec![23, 25]));
+    assert_eq!(resolve(Some(1), point.until).unwrap().at, 23_000);
+    assert_eq!(spanned(&resolve(None, Until::Time(23_000)).unwrap()), [25, 50]);
+    let (_, refusal) = resolve(Some(3), Until::BeforeFlush(None)).unwrap_err();
+    assert!(refusal.contains("no flush of database 3") && refusal.contains("is of database 2"), "{refusal}");
+}
+
+#[test]
+fn a_refusal_names_why_a_time_is_not_covered() {
+    let archive = catalogue(vec![(0, timeline(&[(10, 20), (31, 50)], vec![base(11, "0-16383"), base(40, "0-16383")]))]);
+    for (at, cause) in [
+        (5_000, "its oldest base is newer"),
+        (35_000, "it has a gap"),
+        (60_000, "its archiver has uploaded nothing after 1970-01-01T00:00:49.999Z"),
+        (ms("2999-01-01T00:00:00Z"), "it is only"),
+    ] {
+        let refusal = resolve(&archive, Until::Time(at)).unwrap_err();
+        assert!(refusal.starts_with(cause), "{refusal}");
+    }
+}
+
+#[test]
 fn two_groups_at_the_same_time_are_ambiguous() {
     let group = |first, last| (0, timeline(&[(first, last)], vec![base(first + 1, "0-16383")]));
     let archive = catalogue(vec![group(1, 30), group(20, 50)]);

@@ -10,6 +10,7 @@ use kvs_engine::backup::Restored;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Point, Until};
 use kvs_objects::origin::whole_store;
+use kvs_objects::selection::{self, Absent, Selection};
 use kvs_objects::{Location, Source};
 use kvs_protocol::archive::MAX_LAG_MS;
 use kvs_protocol::backup_record::is_sha256;
@@ -27,7 +28,7 @@ use crate::data_dir::in_place::{self, InPlace};
 use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
 use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
-use crate::data_dir::{DataDir, own_archive};
+use crate::data_dir::{DataDir, absent, own_archive};
 use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
@@ -85,6 +86,11 @@ pub struct Restore {
     /// is the part of shard 0
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(..i64::from(MAX_SHARDS)))]
     shard: Option<u32>,
+
+    /// The keys that a client will take from the data. Only their flushes count, and the result says which are absent
+    #[arg(long, hide = true, env = selection::VARIABLE)]
+    #[arg(value_parser = |text: &str| serde_json::from_str::<Selection>(text))]
+    select: Option<Selection>,
 
     /// Has no effect. The operator passes this flag with a URL, so that a server without object storage exits with a
     /// usage error
@@ -157,6 +163,8 @@ struct Choice {
     /// The shards that have a part in the backup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     shards: Vec<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    absent: Option<Absent>,
 }
 
 impl Restore {
@@ -266,12 +274,15 @@ impl Restore {
     fn restore(&self, to: &Path, data_dir: &Path) -> Result<String, ServerError> {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = locate(&self.from)?;
-        let (newest, from_store, shard) = (self.newest, self.wanted_store(), self.shard);
+        let newest = self.newest;
+        let from_store = self.wanted_store();
+        let shard = self.shard;
         let source = Source::of_flags(self.until, newest);
         let progress = watch::Sender::default();
         let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, progress.subscribe())).transpose()?;
         let standby = self.standby.map(|name| (name, &progress));
-        let request = RestoreRequest { from: &from, source, standby, from_store, to, sha256, store, shard };
+        let database = self.select.as_ref().map(|selection| selection.database);
+        let request = RestoreRequest { from: &from, source, database, standby, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             self.repeat_choice(to);
             let text = format!(
@@ -294,7 +305,10 @@ impl Restore {
             )));
         }
         let until = point.as_ref().map(|point| point.until.to_string());
-        let choice = Choice { backup: newest.then(|| backup.name()), until, shards };
+        let at_ms = point.as_ref().map_or(0, |point| point.at);
+        let selection = self.select.as_ref().filter(|_| totals.is_some());
+        let absent = selection.map(|selection| absent::find(to, selection, at_ms)).transpose()?;
+        let choice = Choice { backup: newest.then(|| backup.name()), until, shards, absent };
         self.write_choice(&choice, replayed.map_or(0, |replayed| replayed.expired_keys));
         Ok(match (totals.clone(), point.zip(replayed)) {
             _ if self.json => to_json(&Report { empty: totals.is_none(), totals, replayed, choice }),
@@ -313,13 +327,14 @@ impl Restore {
     /// Writes the termination message of an earlier restore from an archive into this directory.
     fn repeat_choice(&self, directory: &Path) {
         if let Some((until, shards)) = point_of(directory) {
-            self.write_choice(&Choice { backup: None, until: Some(until), shards }, 0);
+            self.write_choice(&Choice { backup: None, until: Some(until), shards, absent: None }, 0);
         }
     }
 
     /// Writes the termination message, if the restore has chosen something.
     fn write_choice(&self, choice: &Choice, expired_keys: u64) {
-        let has_chosen = choice.backup.is_some() || choice.until.is_some() || !choice.shards.is_empty();
+        let has_chosen =
+            choice.backup.is_some() || choice.until.is_some() || !choice.shards.is_empty() || choice.absent.is_some();
         if let Some(file) = self.termination_log.as_ref().filter(|_| has_chosen) {
             let message = Termination { choice, expired_keys: Some(expired_keys).filter(|keys| *keys > 0) };
             // The data is restored, so a failure to name the backup must not fail the pod.

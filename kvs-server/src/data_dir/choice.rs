@@ -41,16 +41,28 @@ impl Choice {
     }
 
     /// The part of `shard` in the state of a store at a time.
+    #[cfg(feature = "replication")]
     pub(super) fn of_archive(
         target: &Location,
         until: Until,
         store: Wanted<'_>,
         shard: Option<u32>,
     ) -> Result<Self, ServerError> {
+        Self::of_database(target, until, None, store, shard)
+    }
+
+    /// Like [`of_archive`](Self::of_archive). With a `database`, the flushes of the others don't count.
+    pub(super) fn of_database(
+        target: &Location,
+        until: Until,
+        database: Option<u8>,
+        store: Wanted<'_>,
+        shard: Option<u32>,
+    ) -> Result<Self, ServerError> {
         let catalogue = list_archive(target)?.of_store(store).map_err(|cause| {
             ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
         })?;
-        let point = resolve(target, &catalogue, until)?;
+        let point = catalogue.resolve_for(database, until, &Zone::local()).map_err(|cause| refused(target, cause))?;
         let shards = point.shards();
         if shard.is_none() && !shards.is_empty() {
             return Err(Source::needs_shard(target, &shards));
@@ -73,9 +85,11 @@ pub(super) fn list_archive(target: &Location) -> Result<Catalogue, ServerError> 
 
 /// The point that `until` names among the timelines of one store.
 pub(super) fn resolve(target: &Location, catalogue: &Catalogue, until: Until) -> Result<Point, ServerError> {
-    catalogue.resolve(until, &Zone::local()).map_err(|(refusal, cause)| {
-        ServerError::refused(refusal, format!("cannot go back with the archive in {target}: {cause}"))
-    })
+    catalogue.resolve(until, &Zone::local()).map_err(|cause| refused(target, cause))
+}
+
+fn refused(target: &Location, (refusal, cause): (Refusal, String)) -> ServerError {
+    ServerError::refused(refusal, format!("cannot go back with the archive in {target}: {cause}"))
 }
 
 /// The newest complete backup of a store. Subdirectories are not searched, because they belong to other stores.

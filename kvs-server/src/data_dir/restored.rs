@@ -88,6 +88,8 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) from: &'a Location,
     /// What to read in `from`. Any earlier restore counts as a restore of the newest backup.
     pub(crate) source: Source,
+    /// The only database whose flushes count for `before-flush`.
+    pub(crate) database: Option<u8>,
     /// Follows the archive in `from` until it is handed over to this name, and publishes the progress.
     pub(crate) standby: Option<(Successor, &'a watch::Sender<Following>)>,
     /// Unless `from` is one backup, the store whose backup is wanted. By default it is `store`.
@@ -156,7 +158,7 @@ impl RestoreRequest<'_> {
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
         let mut choice = match self.source {
             _ if self.standby.is_some() => Choice::pending(backup),
-            Source::Point(until) => Choice::of_archive(&backup, until, self.wanted(), self.shard)?,
+            Source::Point(until) => Choice::of_database(&backup, until, self.database, self.wanted(), self.shard)?,
             Source::Backup | Source::Newest => Choice::of_backup(backup, self.sha256, self.shard)?,
         };
         // The lock prevents a server from creating an empty store in the data directory during the restore.

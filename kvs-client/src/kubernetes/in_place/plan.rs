@@ -71,6 +71,7 @@ pub(super) async fn find(
     let archive = usable_archive(cluster, store).await;
     let undo = undo(&data, cluster, id, store, archive.as_ref()).await;
     let mut lines = check(&data, cluster, id, store, &undo).await?;
+    lines.extend(data.flush_lines());
     lines.extend(
         earlier.as_ref().map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
     );

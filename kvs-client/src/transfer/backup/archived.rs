@@ -3,7 +3,7 @@
 
 use kvs_objects::Location;
 use kvs_objects::archive::time::Zone;
-use kvs_objects::archive::{Begin, Catalogue, Start, Timeline, TimelineId, Until};
+use kvs_objects::archive::{Begin, Catalogue, Flushed, Start, Timeline, TimelineId, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::archive::Flush;
 use kvs_protocol::hand_over::Successor;
@@ -11,6 +11,9 @@ use kvs_protocol::termination::Refusal;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, cannot_read};
+
+/// A plan names at most this many flushes.
+const MAX_PLANNED_FLUSHES: usize = 40;
 
 /// What an archive has of one store.
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,13 +73,24 @@ impl ListedStart {
     }
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ListedFlush {
     at_ms: u64,
     shard: u32,
     #[serde(flatten)]
     flush: Flush,
+}
+
+impl ListedFlush {
+    const fn of(flushed: Flushed) -> Self {
+        Self { at_ms: flushed.at, shard: flushed.timeline.shard, flush: flushed.flush }
+    }
+
+    fn text(&self, zone: &Zone, has_shards: bool) -> String {
+        let shard = if has_shards { format!(" in shard {}", self.shard) } else { String::new() };
+        format!("{}, {}{shard}", zone.exact(self.at_ms), describe(self.flush))
+    }
 }
 
 /// The state to which `--until` leads.
@@ -87,6 +101,9 @@ pub(crate) struct Resolved {
     pub(crate) until: String,
     pub(crate) at_ms: u64,
     pub(crate) flush: Option<Flush>,
+    /// The flushes of the wanted keys after the point.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    later_flushes: Vec<ListedFlush>,
     /// The shards that have a part; empty for a store without shards.
     pub(crate) shards: Vec<u32>,
     /// The size of the largest base.
@@ -106,8 +123,7 @@ impl Summary {
             let mut own = catalogue.clone();
             own.timelines.retain(|_, timeline| timeline.store() == store);
             let flushes = own.flushes().into_iter();
-            let mut flushes: Vec<_> =
-                flushes.map(|it| ListedFlush { at_ms: it.at, shard: it.timeline.shard, flush: it.flush }).collect();
+            let mut flushes: Vec<_> = flushes.map(ListedFlush::of).collect();
             flushes.sort_by_key(|flush| flush.at_ms);
             let later = own.histories().flat_map(|history| history.0.into_iter().skip(1));
             Self {
@@ -144,10 +160,7 @@ impl Summary {
         let damage = self.damage.iter().map(|damage| (u64::MAX, format!("  error  {damage}")));
         let gaps = gaps.map(|(first, last)| stretch("gap", first, last));
         let has_shards = self.flushes.iter().any(|listed| listed.shard > 0);
-        let flushes = self.flushes.iter().map(|ListedFlush { at_ms, shard, flush }| {
-            let shard = if has_shards { format!(" in shard {shard}") } else { String::new() };
-            (*at_ms, format!("  flush  {}, {}{shard}", zone.exact(*at_ms), describe(*flush)))
-        });
+        let flushes = self.flushes.iter().map(|it| (it.at_ms, format!("  flush  {}", it.text(zone, has_shards))));
         let mut lines: Vec<_> = starts.chain(ranges).chain(gaps).chain(flushes).chain(damage).collect();
         lines.extend(self.hand_overs.iter().map(|it| it.line(zone)));
         lines.sort_by_key(|(at, _)| *at);
@@ -157,17 +170,26 @@ impl Summary {
 }
 
 impl Resolved {
-    pub(crate) fn find(target: &Location, until: Until, wanted: Wanted<'_>, zone: &Zone) -> Result<Self, Error> {
+    /// With a `database`, the flushes of the others don't count.
+    pub(crate) fn find(
+        target: &Location,
+        until: Until,
+        database: Option<u8>,
+        wanted: Wanted<'_>,
+        zone: &Zone,
+    ) -> Result<Self, Error> {
         let own = read(target)?.of_store(wanted).map_err(|cause| (Refusal::BackupAmbiguous, cause));
-        let point = own.and_then(|catalogue| catalogue.resolve(until, zone)).map_err(|(refusal, cause)| {
-            Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
-        })?;
+        let point =
+            own.and_then(|catalogue| catalogue.resolve_for(database, until, zone)).map_err(|(refusal, cause)| {
+                Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
+            })?;
         let bytes = point.parts.iter().map(|part| part.bases[0].bytes).max().unwrap_or(0);
         let store = point.parts.first().and_then(|part| part.bases[0].store.clone());
         Ok(Self {
             until: point.until.to_string(),
             at_ms: point.at,
             flush: point.flush,
+            later_flushes: point.later_flushes.iter().copied().map(ListedFlush::of).collect(),
             shards: point.shards(),
             bytes,
             store,
@@ -178,6 +200,16 @@ impl Resolved {
     pub(crate) fn server_flags(&self) -> Vec<String> {
         let owner = self.store.iter().map(|store| format!("--from-store={store}"));
         owner.chain([format!("--until={}", self.until)]).collect()
+    }
+
+    /// The lines of a plan that name the flushes after the point.
+    pub(crate) fn flush_lines(&self, zone: &Zone) -> Vec<String> {
+        let named = self.later_flushes.iter().take(MAX_PLANNED_FLUSHES);
+        let mut lines = Vec::from_iter(named.map(|it| format!("flush: {}", it.text(zone, !self.shards.is_empty()))));
+        if let more @ 1.. = self.later_flushes.len() - lines.len() {
+            lines.push(format!("flush: {more} more, which `backups` lists"));
+        }
+        lines
     }
 
     /// Such as `2026-03-01 14:02:30 UTC, before a flush of 20 keys of all databases`.

@@ -17,9 +17,10 @@ use crate::error::{Error, cannot_read};
 use crate::escape;
 use crate::output::{Output, print_info};
 
-/// Runs `backups` and prints one line for each backup, oldest first.
-pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
-    let lines = lines(flags);
+/// Runs `backups` and prints one line for each backup, oldest first. With a `database`, `before-flush` ignores the flushes
+/// of the others.
+pub(crate) fn run(flags: &BackupsFlags, database: Option<u8>, output: Output) -> Result<(), Error> {
+    let lines = lines(flags, database);
     if let (Err(error), Some(path)) = (&lines, &flags.termination_log) {
         job::write_termination_log(path, &error.as_json())?;
     }
@@ -31,12 +32,12 @@ pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
 }
 
 /// What the command prints, as text and as JSON.
-fn lines(flags: &BackupsFlags) -> Result<Vec<(String, Value)>, Error> {
+fn lines(flags: &BackupsFlags, database: Option<u8>) -> Result<Vec<(String, Value)>, Error> {
     let (target, zone) = (Location::parse(&flags.location)?, Zone::local());
     if let Some(until) = flags.until {
         let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
         let of_user = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
-        let point = Resolved::find(&target, until, wanted, &of_user)?;
+        let point = Resolved::find(&target, until, database, wanted, &of_user)?;
         return Ok(vec![(point.describe(&zone), json!({"point": point}))]);
     }
     let backups = backup_lines(&flags.location)?;

@@ -11,6 +11,7 @@ use kvs_objects::selection::{Pattern, Selection};
 use kvs_protocol::archive::Progress;
 use serde_json::json;
 
+use super::Report;
 use crate::arguments::KeyFlags;
 use crate::connection::databases;
 use crate::connection::shards::{self, Router};
@@ -38,15 +39,15 @@ pub(crate) struct KeyRestore<'a> {
 
 impl KeyRestore<'_> {
     /// Prints the first lines of the plan. Fails if the store refuses this client, before the slow part begins.
-    pub(crate) async fn begin(&mut self, source: &str, scratch: &str) -> Result<(), Error> {
+    pub(crate) async fn begin(&mut self, source: &str, scratch: &str, flushes: Vec<String>) -> Result<(), Error> {
         let Selection { database, patterns } = self.selection;
         databases::has_keys(&mut self.session, *database, &[patterns[0].start.clone()]).await?;
         for_each_key(&mut StoreEndpoint::new(&self.session), (*database).into(), b"DEL", &[PROBE_KEY.into()]).await?;
         let (keys, store) = (Vec::from_iter(patterns.iter().map(describe)).join(" and "), self.session.target_name());
-        self.print(&[
-            format!("plan: restore {keys} in database {database} of {store} from {source}"),
-            format!("scratch: {scratch}"),
-        ])
+        let mut lines = vec![format!("plan: restore {keys} in database {database} of {store} from {source}")];
+        lines.extend(flushes);
+        lines.push(format!("scratch: {scratch}"));
+        self.print(&lines)
     }
 
     /// What the store reports about its archive, if it has one.
@@ -55,15 +56,14 @@ impl KeyRestore<'_> {
         serde_json::from_value(info.get("replication", "archive")?.clone()).ok()
     }
 
-    /// Prints the rest of the plan and, if the user agrees, carries it out. `expired` is the number of keys in all the
-    /// old data that have expired since, as far as it is known.
-    pub(crate) async fn finish(mut self, old: &OldKeys, expired: u64) -> Result<(), Error> {
+    /// Prints the rest of the plan and, if the user agrees, carries it out.
+    pub(crate) async fn finish(mut self, old: &OldKeys, report: &Report) -> Result<(), Error> {
         let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
         let survey = old.survey(&mut self.session, self.selection, prefix).await?;
-        if expired > 0 {
-            self.print(&[format!("expired since, and not restored: {} of the whole store", counted(expired, "key"))])?;
+        if let Some(line) = report.expiry_line() {
+            self.print(&[line])?;
         }
-        self.check(&survey)?;
+        self.check(&survey, report)?;
         let can_undo = self.archive().await.is_some_and(|archive| archive.fault(time::now()).is_none());
         let has_shards = shards::status(&mut self.session).await?.is_some();
         self.print(&self.lines(&survey, can_undo, has_shards))?;
@@ -94,16 +94,16 @@ impl KeyRestore<'_> {
     }
 
     /// Refuses a restore that would not give the user what the flags ask for.
-    fn check(&self, survey: &Survey) -> Result<(), Error> {
+    fn check(&self, survey: &Survey, report: &Report) -> Result<(), Error> {
         let cause = match survey.unmatched.first() {
             Some(pattern) if pattern.start.contains(&b'*') => {
                 format!("the old data lacks {}; `*` is not a wildcard, so use --prefix without it", describe(pattern))
             }
             Some(pattern) => format!(
-                "database {} of the old data lacks {}; check the name and --db, or name an earlier time; a key that has \
-                 expired since can't be restored",
+                "database {} of the old data lacks {}; {}",
                 self.selection.database,
-                describe(pattern)
+                describe(pattern),
+                report.explain_lack()
             ),
             None if survey.existing == survey.keys && !self.flags.replace => self.about_kept(survey.existing),
             None => return Ok(()),

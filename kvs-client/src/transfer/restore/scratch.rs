@@ -9,12 +9,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use kvs_objects::selection::Selection;
+use kvs_objects::selection::{self, Selection};
 use serde::Deserialize;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use super::Report;
 use crate::error::{Error, cannot_write};
 use crate::interrupt::DeferredSignals;
 use crate::transfer::import::OldKeys;
@@ -37,7 +38,8 @@ pub(super) struct Scratch {
 #[serde(default, rename_all = "camelCase")]
 struct Restored {
     empty: bool,
-    expired_keys: u64,
+    #[serde(flatten)]
+    report: Report,
     shards: Vec<u32>,
 }
 
@@ -56,14 +58,20 @@ impl Scratch {
         Ok(Self { directory, _lock: lock, signals })
     }
 
-    /// Appends the selected keys of all shards to `old`. `source` has the flags of `kvs-server restore`. Returns the
-    /// number of all keys that have expired since.
-    pub(super) async fn export(self, source: &[OsString], selection: &Selection, old: &OldKeys) -> Result<u64, Error> {
+    /// Appends the selected keys of all shards to `old`. `source` has the flags of `kvs-server restore`.
+    pub(super) async fn export(
+        self,
+        source: &[OsString],
+        selection: &Selection,
+        old: &OldKeys,
+    ) -> Result<Report, Error> {
         let (result, failed) = (self.path("result"), |error| cannot_write(self.directory.path(), &error));
-        let (mut next, mut expired) = (Some(0), 0);
+        let mut next = Some(0);
+        let mut report = Report::default();
         while let Some(shard) = next {
             let mut restore = self.server("restore");
             restore.args(source).arg("--json").arg(format!("--shard={shard}"));
+            restore.env(selection::VARIABLE, json!(selection).to_string());
             self.run(restore.stdout(File::create(&result).map_err(failed)?)).await?;
             let restored: Restored =
                 fs::read(&result).and_then(|text| Ok(serde_json::from_slice(&text)?)).map_err(failed)?;
@@ -71,10 +79,10 @@ impl Scratch {
                 self.run(self.server("dump").arg(format!("--select={}", json!(selection))).stdout(old.file()?)).await?;
             }
             fs::remove_dir_all(self.path("data")).map_err(failed)?;
-            expired += restored.expired_keys;
+            report.add(restored.report);
             next = restored.shards.into_iter().filter(|other| *other > shard).min();
         }
-        self.signals.interruptible(async { Ok(expired) }).await
+        self.signals.interruptible(async { Ok(report) }).await
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -1,0 +1,54 @@
+//! Defines `Report`, in which `kvs-server restore` says which keys of the old data a client can't see.
+
+use kvs_objects::archive::changes::counted;
+use kvs_objects::selection::Absent;
+use serde::Deserialize;
+
+/// The report of one shard, or the sum of several.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Report {
+    /// The number of all keys that have expired since.
+    expired_keys: u64,
+    /// `None` if the selection has not reached the server, as with a server or an operator of 0.6.0.
+    pub(crate) absent: Option<Absent>,
+}
+
+impl Report {
+    /// Adds the report of another shard.
+    pub(crate) fn add(&mut self, other: Self) {
+        self.expired_keys += other.expired_keys;
+        if let Some(other) = other.absent {
+            let absent = self.absent.get_or_insert_default();
+            absent.expired_keys += other.expired_keys;
+            absent.other_databases.extend(other.other_databases);
+        }
+    }
+
+    /// Why the old data lacks a key or a prefix, as far as the data shows it.
+    pub(super) fn explain_lack(&self) -> String {
+        let search = "`history` shows when it existed";
+        let Some(Absent { expired_keys, other_databases }) = &self.absent else {
+            return format!("{search}, and whether it has expired");
+        };
+        if *expired_keys > 0 {
+            return format!(
+                "{} of the selection expired since, and can't be restored; {search}, and when its expiry was set",
+                counted(*expired_keys, "key")
+            );
+        }
+        match Vec::from_iter(other_databases.iter().map(u8::to_string)).join(" or ") {
+            numbers if numbers.is_empty() => format!("no other database had it at that time; {search}"),
+            numbers => format!("another database has selected keys; try --db {numbers}"),
+        }
+    }
+
+    /// The line of the plan about expired keys, if there are any.
+    pub(super) fn expiry_line(&self) -> Option<String> {
+        let (count, scope) = match &self.absent {
+            Some(absent) => (absent.expired_keys, "of the selection"),
+            None => (self.expired_keys, "of the whole store"),
+        };
+        (count > 0).then(|| format!("expired since, and not restored: {} {scope}", counted(count, "key")))
+    }
+}
