@@ -9,6 +9,7 @@ mod connection;
 mod data;
 mod expiry;
 mod help;
+mod history;
 mod kubectl;
 mod parser;
 mod prompt_line;
@@ -28,6 +29,7 @@ pub(crate) use commands::{ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, C
 pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;
+pub(crate) use history::{HistoryQuery, LocalHistoryFlags};
 pub(crate) use kubectl::{
     ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand,
     KubectlHandOverFlags, LogsFlags, RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, TargetFlags,

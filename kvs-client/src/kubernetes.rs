@@ -63,7 +63,7 @@ pub(crate) async fn run(
             hand_over::planned(cluster, id, &mut Session::new(store, connection.timeout()), flags, output).await
         }
         KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
-        KubectlCommand::History(flags) => history::run(cluster, id, connection.db.unwrap_or(0), flags, output).await,
+        KubectlCommand::History(flags) => history::run(cluster, id, connection, flags, output).await,
         KubectlCommand::Restore(flags) if flags.keys.is_used() || connection.has_db_flag => {
             restore_keys::run(cluster, id, connection, flags, output).await
         }

@@ -46,7 +46,7 @@ use error::Error;
 use input::Input;
 use output::Output;
 use shell::{bench, command, forfeit, manual, prompt};
-use transfer::{archive, backup, export, import, restore};
+use transfer::{archive, backup, export, history, import, restore};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -105,6 +105,9 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
         Command::Backups(backups) => backup::list::run(&backups, flags.db.filter(|_| flags.has_db_flag), output),
         Command::Archive(flags) => archive::run(&mut *session()?, &flags).await,
+        Command::History(history) => {
+            history::run(&history, flags.database(variable)?.unwrap_or(0), flags.has_db_flag, output).await
+        }
         Command::Restore(restore) => {
             let selection = restore.keys.selection(flags.database(variable)?.unwrap_or(0), flags.has_db_flag)?;
             restore::run(session()?, &selection, &restore, output).await

@@ -113,7 +113,7 @@ fn the_commands_of_the_tutorial_work() {
             assert!(status.unwrap().success(), "{commands}");
         } else if text.contains("Press Ctrl-C") {
             shell.interrupt(commands, lines);
-        } else if commands.contains("kvs-client status") || commands.contains("kvs-server history") {
+        } else if commands.contains("kvs-client status") || commands.contains("kvs-client history") {
             // These commands change nothing, and report an event a moment after it.
             let seen = poll(|| has_lines(&shell.attempt(commands), lines).then_some(()));
             assert!(seen.is_some(), "{commands}\nwant:\n{lines}\nfound:\n{}", shell.printed());

@@ -18,9 +18,11 @@
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
 pub mod backlog;
+pub mod bursts;
 mod catalogue;
 #[doc(hidden)]
 pub mod changes;
+pub mod hints;
 mod history;
 mod layout;
 mod log;

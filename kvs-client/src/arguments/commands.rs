@@ -15,6 +15,7 @@ use kvs_protocol::shards::MAX_SHARDS;
 
 use super::data::DataCommand;
 use super::expiry::duration;
+use super::history::LocalHistoryFlags;
 use super::kubectl::{KubectlCommand, namespace_flag};
 use super::restore::LocalRestoreFlags;
 use super::transfer::{ExportFlags, ImportFlags};
@@ -52,6 +53,11 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client archive /backups\n  kvs-client archive s3://backups/orders --keep 30d"
     )]
     Archive(ArchiveFlags),
+    /// List the changes of a key or a --prefix from an archive, to find the time to restore; needs no server
+    #[command(
+        after_help = "Examples:\n  kvs-client history --from /backups queue:mail\n  kvs-client history --from s3://backups/orders --prefix cart: --since 14:00"
+    )]
+    History(LocalHistoryFlags),
     /// Bring some keys back from a backup or an archive, while the store serves; prints the plan and asks first
     #[command(
         after_help = "Examples:\n  kvs-client restore --from monday --prefix cart: --replace\n  kvs-client restore --from s3://backups/orders --until 14:02 --key queue:mail --as restored:"

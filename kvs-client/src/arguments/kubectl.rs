@@ -4,15 +4,14 @@
 
 mod target;
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
-use kvs_objects::archive::time;
 use kvs_protocol::hand_over::Successor;
 
+use super::history::HistoryQuery;
 use super::restore::KeyFlags;
 
 pub(crate) use target::TargetFlags;
@@ -74,9 +73,9 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs backups quickstart\n  kubectl kvs backups --bucket shop --secret keys"
     )]
     Backups(KubectlBackupsFlags),
-    /// List when a key was created, changed, removed, expired or evicted, from the archive
+    /// List the changes of a key or a --prefix from the archive, to find the time to restore
     #[command(
-        after_help = "Examples:\n  kubectl kvs history quickstart queue:mail\n  kubectl kvs history quickstart cart:7 --db 1 --since 14:00"
+        after_help = "Examples:\n  kubectl kvs history quickstart queue:mail\n  kubectl kvs history quickstart --prefix cart: --since 14:00"
     )]
     History(HistoryFlags),
     /// Restore a backup or a time of an archive: into a new store, --in-place, or only a --key, --prefix or --db
@@ -246,24 +245,10 @@ pub(crate) struct KubectlBackupsFlags {
 pub(crate) struct HistoryFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
-    /// The key, in database 0 or in that of --db NUMBER
-    pub(crate) key: OsString,
-    /// The first time, such as 14:00 or '2d ago'; by default an hour before --until
-    #[arg(long, value_name = "TIME", env = "KVS_HISTORY_SINCE", value_parser = time::parse)]
-    pub(crate) since: Option<u64>,
-    /// The last time; by default now
-    #[arg(long, value_name = "TIME", env = "KVS_HISTORY_UNTIL", value_parser = time::parse)]
-    pub(crate) until: Option<u64>,
-    /// Print this many of the newest lines; of the older ones, ordinary changes are left out
-    // More lines might not fit into the log of a container.
-    #[arg(long, value_name = "LINES", default_value_t = 100, env = "KVS_HISTORY_LIMIT",
-          value_parser = clap::value_parser!(u32).range(1..=20_000))]
-    pub(crate) limit: u32,
+    #[command(flatten)]
+    pub(crate) query: Box<HistoryQuery>,
     #[command(flatten)]
     pub(crate) target: Box<TargetFlags>,
-    /// The store whose archive to read; by default the store itself
-    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_HISTORY_FROM_STORE")]
-    pub(crate) from_store: Option<String>,
     /// The server image that reads the archive; by default that of the store or the operator
     #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
     pub(crate) image: Option<String>,

@@ -47,7 +47,7 @@ pub(crate) async fn run(
     let mut flushes = Vec::new();
     let (description, size) = match flags.until {
         None if Resolved::find(&target, Until::Latest, None, wanted, &zone).is_ok() => {
-            let advice = "name a time with --until; `kvs-server history` lists the changes of a key";
+            let advice = "name a time with --until; `kvs-client history` lists the changes of a key";
             return Err(Error::Usage(format!("{target} is an archive, and not one backup; {advice}")));
         }
         None => (format!("the backup {target}"), "a copy of the backup".to_owned()),

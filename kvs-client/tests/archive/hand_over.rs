@@ -116,9 +116,8 @@ fn a_store_goes_to_another_namespace_and_back_under_load() {
     }
     let _archiver = archive(&scene, &server);
     assert_eq!(scene.restored("latest"), content(&server));
-    // The only gap is the time before the archive began.
     let events = scene.events("counter --limit 1");
-    assert!(events.rfind("gap") == Some(0) && !events.contains("start"), "{events}");
+    assert!(!events.contains("gap") && !events.contains("start"), "{events}");
 }
 
 #[test]
@@ -304,7 +303,7 @@ fn force_and_return(scene: &Scene) {
     is_sealed(&east);
     east.run(["hand-over", "--to", winner]).assert_fails_naming(7, &["was forced"]);
     assert_eq!(scene.restored("latest"), content(&west));
-    assert_eq!(scene.events("lost"), "gap gap start end");
+    assert_eq!(scene.events("lost"), "none begin gap start end");
 }
 
 #[test]

@@ -5,13 +5,14 @@ use std::fs;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
+use kvs_objects::archive::bursts::Bursts;
 use kvs_objects::archive::changes::{Digest, Event, Line, State};
 use kvs_objects::archive::time;
 use kvs_protocol::shards::Moved;
 use kvs_testing::resp::{Client, Reply, error};
 use kvs_testing::sized;
 
-use super::{Scene, moment, ready};
+use super::{Scene, content, moment, ready};
 use crate::support::shards::Shards;
 use crate::support::{Server, free_address, until};
 
@@ -34,6 +35,14 @@ impl Scene {
     pub(super) fn events(&self, flags: &str) -> String {
         Vec::from_iter(self.history(flags).iter().map(|line| <&str>::from(&line.event))).join(" ")
     }
+}
+
+/// The number of changes in each line of a prefix.
+fn counts(lines: &[Line]) -> Vec<u64> {
+    lines
+        .iter()
+        .filter_map(|line| if let Event::Keys(burst) = &line.event { Some(burst.count) } else { None })
+        .collect()
 }
 
 fn state(kind: &str, size: u64) -> State {
@@ -125,10 +134,17 @@ fn the_history_of_each_type_equals_the_model_through_a_move() {
     let (_archiver, mut model) = (scene.archive(&first, "1d"), Model::new());
     model.write(&[first.addr]);
     first.kill();
-    let _live = store.start_all(scene.here.path(), "live-");
+    let live = store.start_all(scene.here.path(), "live-");
     scene.wait_until_archived();
     model.write(&store.clients);
     model.check(&scene);
+    let since = moment();
+    // The slots of these keys are 3300 and 15495.
+    for key in ["{b}", "{a}"] {
+        live[0].succeed(&format!("set both:{key} 1"));
+    }
+    scene.wait_until_archived();
+    assert_eq!(counts(&scene.history(&format!("--prefix both: --since {since}"))).iter().sum::<u64>(), 2);
 }
 
 #[test]
@@ -156,12 +172,12 @@ fn a_history_names_expiry_eviction_and_flush_and_has_no_values_unasked() {
     until("the key is evicted", || (client.run("GET key") == Reply::Nil).then_some(()));
     server.succeed("redis FLUSHDB");
     scene.wait_until_archived();
-    assert_eq!(scene.events("key --db 1"), "gap evicted end");
-    assert_eq!(scene.events("--hex ff22"), "gap written flush removed end");
-    assert_eq!(scene.events("key"), "gap written expired created flush removed end");
-    let text = |flags| scene.succeed(&format!("kvs-server history --from TARGET {flags}"));
+    assert_eq!(scene.events("key --db 1"), "begin evicted end");
+    assert_eq!(scene.events("--hex ff22"), "begin written flush removed end");
+    assert_eq!(scene.events("key"), "begin written expired created flush removed end");
+    let text = |flags| scene.succeed(&format!("kvs-client history --from TARGET {flags}"));
     assert!(!text("key").contains("secret") && text("key --values").contains("created  string, 6 bytes: secret\n"));
-    scene.run("kvs-server history --from data key").assert_fails_naming(2, &["no archive"]);
+    scene.run("kvs-client history --from data key").assert_fails_naming(2, &["no archive"]);
     scene.run("kvs-server history --from TARGET key --since 2999-01-01T00:00:00Z").assert_fails_naming(2, &["--since"]);
 }
 
@@ -180,7 +196,7 @@ fn restores_gaps_and_damage_are_lines_of_a_history() {
     drop((archiver, server));
     let since = format!("key --since {first}");
     assert_eq!(scene.events(&format!("key --since {second} --until {third}")), "written");
-    assert_eq!(scene.events("key --until 2020-01-01T00:00:00Z"), "gap");
+    assert_eq!(scene.events("key --until 2020-01-01T00:00:00Z"), "none begin");
     let has_second = |path: &std::path::PathBuf| {
         let text = std::io::read_to_string(flate2::read::GzDecoder::new(fs::File::open(path).unwrap())).unwrap();
         text.contains(r#""key":"key","value":"2""#)
@@ -212,4 +228,80 @@ fn a_long_history_keeps_each_loss_with_the_size_before_it() {
     assert_eq!(digest(&mut (1..=500).chain(0..=300).chain(1..=9)).join(" "), "1 (498) 500 0 1 (298) 300 1 (6) 8 9");
     let flapping = digest(&mut (0..30_000).map(|number| number % 2));
     assert_eq!((flapping.len(), &flapping[0][..]), (10_001, "(20000)"));
+}
+
+#[test]
+fn an_old_change_of_the_expiry_is_a_line_but_a_renewal_is_not() {
+    let mut digest = Digest::new(1);
+    for second in 0..100 {
+        let lifetime = match second {
+            20..40 => Some(3_600),
+            40..60 => Some(10),
+            _ => None,
+        };
+        let expires_at_ms = lifetime.map(|lifetime| (second + lifetime) * 1_000);
+        digest.add(Line { at_ms: second * 1_000, event: Event::Written(State { expires_at_ms, ..state("list", 1) }) });
+    }
+    let shown = digest.finish().filter(|line| line.event.is_change()).map(|line| line.at_ms / 1_000);
+    assert_eq!(Vec::from_iter(shown), [0, 19, 20, 39, 40, 59, 60, 99]);
+}
+
+#[test]
+fn the_history_of_a_prefix_has_the_time_that_undoes_a_mistake() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+    client.ask(&[&b"SET"[..], b"cart:\xff", b"binary"]);
+    client.run("MSET cart:1 old cart:2 old other old");
+    client.run("SET cart:2 newer");
+    server.succeed("--db 1 set celery job");
+    let good = content(&server);
+    moment();
+    client.run("MSET cart:1 damaged cart:2 damaged");
+    scene.wait_until_archived();
+    let text = |flags| scene.succeed(&format!("kvs-client history --from TARGET {flags}"));
+    let printed = text("--prefix cart: --values");
+    let before = printed.lines().take_while(|line| !line.contains("damaged")).last().unwrap();
+    assert!(
+        before.contains("  before  ") && printed.contains("2 times in cart:*") && !printed.contains("gap"),
+        "{printed}"
+    );
+    assert_eq!(scene.restored(before.split(' ').next().unwrap()), good);
+    assert_eq!(counts(&scene.history("--prefix cart:")).iter().sum::<u64>(), 6);
+    assert_eq!(counts(&scene.history("--prefix=")).iter().sum::<u64>(), 7);
+    for (flags, words) in [
+        ("--db 1", "written  celery (string, 3 bytes)"),
+        ("celery", "try --db 1"),
+        ("cart:*", "try --prefix 'cart:'"),
+        ("crat:1", "is 'cart:1'"),
+        ("--prefix crat:", "is 'cart:'"),
+        ("unrelated", "7 changes of other keys"),
+    ] {
+        assert!(text(flags).contains(words), "{}", text(flags));
+    }
+}
+
+#[test]
+fn a_mistake_amid_steady_writes_begins_a_line() {
+    // The number of keys in each step of the mistake, the pause between the steps in milliseconds, and the change.
+    let written = || Event::Written(state("string", 1));
+    for (batch, pause_ms, event) in
+        [(1_000, 10, written()), (40, 60_000, written()), (1, 2, written()), (1, 500, Event::Removed)]
+    {
+        let mut random = fastrand::Rng::with_seed(7);
+        let mut changes = Vec::from_iter((0..12_000).map(|_| (random.u64(..600_000), written())));
+        let mistake = (500_000..560_000).step_by(pause_ms).take(100);
+        changes.extend(mistake.flat_map(|at_ms| vec![(at_ms, event.clone()); batch]));
+        changes.sort_by_key(|(at_ms, _)| *at_ms);
+        let total = changes.len() as u64;
+        let mut bursts = Bursts::default();
+        for (at_ms, event) in changes {
+            bursts.add(0, b"key", Line { at_ms, event });
+        }
+        let lines = bursts.finish(8);
+        let is_just_before = |line: &Line| line.event == Event::Before && (499_950..500_000).contains(&line.at_ms);
+        assert!(lines.len() <= 20 && lines.iter().any(is_just_before), "{batch} each {pause_ms} ms: {lines:?}");
+        assert_eq!(counts(&lines).iter().sum::<u64>(), total);
+    }
 }

@@ -1,5 +1,5 @@
 //! Defines the lines of a key's history, and `Digest`, which chooses those that are printed. `kvs-server history` writes
-//! the lines, and `kubectl kvs history` reads them from the log of a Job.
+//! the lines, and `kvs-client history` and `kubectl kvs history` read them.
 //!
 //! Invariants: the number of kept lines does not depend on the length of the log. Each omission is a line too.
 
@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use super::bursts::Burst;
 use super::records::Start;
 use super::time::Zone;
 
@@ -14,6 +15,8 @@ use super::time::Zone;
 const MAX_NOTABLE_LINES: usize = 10_000;
 /// A key of at least this size has shrunk notably if it loses over half of it.
 const MIN_SHRINKING_SIZE: u64 = 10;
+/// An expiry that moves with the time of the writes, give or take this much, is only renewed. In milliseconds.
+const RENEWAL_MARGIN_MS: u64 = 1_000;
 
 /// One line of a history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +53,11 @@ pub enum Event {
         /// Where that data comes from.
         start: Start,
     },
+    /// The archive has no earlier entries.
+    Begin {
+        /// The shard whose log begins.
+        shard: u32,
+    },
     /// The archive lacks entries.
     Gap {
         /// The time at which it has entries again.
@@ -67,6 +75,24 @@ pub enum Event {
     },
     /// The archive has no later entries.
     End,
+    /// The last time before the next line.
+    Before,
+    /// Similar changes of the keys with a prefix, from this time on.
+    Keys(Burst),
+    /// The archive has no change of the wanted keys from this time on.
+    None {
+        /// What it has instead, and the next step.
+        hint: String,
+    },
+}
+
+impl Event {
+    /// Whether it is about the keys, and not about the archive or the database.
+    #[must_use]
+    pub const fn is_change(&self) -> bool {
+        use Event::{Changed, Created, Evicted, Expired, Keys, Removed, Written};
+        matches!(self, Created(_) | Changed(_) | Written(_) | Removed | Expired | Evicted | Keys(_))
+    }
 }
 
 /// A key after a write.
@@ -98,25 +124,36 @@ pub fn describe_size(kind: &str, size: u64) -> String {
     format!("{kind}, {}", counted(size, if kind == "string" { "byte" } else { "element" }))
 }
 
+impl State {
+    /// Such as `list, 3 elements, expires at 2026-03-01T14:02:00Z`.
+    pub(super) fn text(&self, zone: &Zone) -> String {
+        let expiry = self.expires_at_ms.map(|at| format!(", expires at {}", zone.exact(at)));
+        let value = self.value.as_ref().map(|value| format!(": {value}"));
+        [describe_size(&self.kind, self.size)].into_iter().chain(expiry).chain(value).collect()
+    }
+}
+
 impl Line {
     /// The line for people. `--until` takes its time.
     #[must_use]
     pub fn text(&self, zone: &Zone) -> String {
         let detail = match &self.event {
-            Event::Created(state) | Event::Changed(state) | Event::Written(state) => {
-                let expiry = state.expires_at_ms.map(|at| format!(", expires at {}", zone.exact(at)));
-                let value = state.value.as_ref().map(|value| format!(": {value}"));
-                [describe_size(&state.kind, state.size)].into_iter().chain(expiry).chain(value).collect()
-            }
+            Event::Created(state) | Event::Changed(state) | Event::Written(state) => state.text(zone),
             Event::Removed | Event::Expired | Event::Evicted => String::new(),
             Event::Flush => "a client flushes the database".to_owned(),
             Event::Start { start } => format!("{}, so the key may have changed", start.describe()),
             Event::Gap { until_ms } => format!("the archive has no entries until {}", zone.exact(*until_ms)),
             Event::Error { cause } => cause.clone(),
             Event::Omitted { lines } => format!("{} up to this time; --until shows them", counted(*lines, "line")),
+            Event::Begin { shard: 0 } => "the archive has no earlier entries".to_owned(),
+            Event::Begin { shard } => format!("the archive has no earlier entries of shard {shard}"),
             Event::End => "the archive has no later entries".to_owned(),
+            Event::Before => "restore this time to undo the lines below".to_owned(),
+            Event::Keys(burst) => burst.text(self.at_ms, zone),
+            Event::None { hint } => format!("no change of the wanted keys is archived since this time; {hint}"),
         };
-        format!("{}  {:7}  {detail}", zone.aligned(self.at_ms), <&str>::from(&self.event)).trim_end().to_owned()
+        let word = if let Event::Keys(burst) = &self.event { &burst.change } else { <&str>::from(&self.event) };
+        format!("{}  {word:7}  {detail}", zone.aligned(self.at_ms)).trim_end().to_owned()
     }
 }
 
@@ -136,18 +173,20 @@ pub struct Digest {
     newest: VecDeque<Numbered>,
     notable: BTreeMap<u64, (u64, Line)>,
     known: Known,
+    /// The time of the write that has set the key's expiry.
+    expiry_set_ms: u64,
 }
 
 impl Digest {
     /// A digest with at least the newest `max_newest` lines.
     #[must_use]
     pub const fn new(max_newest: usize) -> Self {
-        Self { max_newest, newest: VecDeque::new(), notable: BTreeMap::new(), known: Known::Nothing }
+        Self { max_newest, newest: VecDeque::new(), notable: BTreeMap::new(), known: Known::Nothing, expiry_set_ms: 0 }
     }
 
     /// Adds the next line. A write is passed as [`Event::Written`].
     pub fn add(&mut self, Line { at_ms, event }: Line) {
-        let Some((event, is_notable)) = self.classify(event) else { return };
+        let Some((event, is_notable)) = self.classify(at_ms, event) else { return };
         let (number, before) = self.newest.back().map_or((0, 0), |(number, (_, line))| (number + 1, line.at_ms));
         self.newest.push_back((number, (before, Line { at_ms, event })));
         if is_notable {
@@ -162,7 +201,8 @@ impl Digest {
     }
 
     /// The event in the light of the earlier ones, and whether it is notable; `None` if it changes nothing.
-    fn classify(&mut self, event: Event) -> Option<(Event, bool)> {
+    fn classify(&mut self, at_ms: u64, event: Event) -> Option<(Event, bool)> {
+        let has_new_expiry = matches!(&event, Event::Written(state) if self.note_expiry(at_ms, state));
         let known = match &event {
             Event::Written(state) => Known::Present(state.clone()),
             Event::Removed | Event::Expired | Event::Evicted => Known::Missing,
@@ -175,10 +215,21 @@ impl Digest {
             // The log has a removal and the next write as one change if they share a round.
             (Known::Present(old), Event::Written(state)) => {
                 let is_notable = old.kind != state.kind || old.size >= MIN_SHRINKING_SIZE && state.size < old.size / 2;
-                (Event::Changed(state), is_notable)
+                (Event::Changed(state), is_notable || has_new_expiry)
             }
             (_, event) => (event, true),
         })
+    }
+
+    /// Whether a write adds, removes or changes the expiry. A write that renews the same lifetime does not.
+    fn note_expiry(&mut self, at_ms: u64, state: &State) -> bool {
+        let old = if let Known::Present(old) = &self.known { old.expires_at_ms } else { None };
+        if old == state.expires_at_ms {
+            return false;
+        }
+        let passed_ms = at_ms.saturating_sub(std::mem::replace(&mut self.expiry_set_ms, at_ms));
+        let renewed = old.map(|old| old.saturating_add(passed_ms));
+        renewed.zip(state.expires_at_ms).is_none_or(|(renewed, new)| renewed.abs_diff(new) > RENEWAL_MARGIN_MS)
     }
 
     /// The lines to print, oldest first.

@@ -1,15 +1,16 @@
-//! Defines `Walk`, which reads the entries that can change one key, across timelines and shards. It needs no base, and
-//! reads a shard only for the times at which that shard owned the key's slot.
+//! Defines `Walk`, which reads the entries that can change some keys, across timelines and shards. It needs no base. For
+//! one key, it reads a shard only for the times at which that shard owned the key's slot.
 //!
-//! Invariant: each part of the time range is either read, or reported as a gap or as lying after the end.
+//! Invariant: each part of the time range is either read, or reported as a gap or as lying outside of the archive.
 
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
 
 use kvs_protocol::archive::{self, Mark};
+use kvs_protocol::shards::Slots;
 
 use super::catalogue::Catalogue;
-use super::changes::{Digest, Event, Line};
+use super::changes::{Event, Line};
 use super::history::History;
 use super::layout::{Directory, ObjectName};
 use super::log::read_log;
@@ -17,17 +18,20 @@ use super::records::Start;
 use super::timeline::{Run, Timeline};
 use crate::location::Location;
 
-/// Returns the time of an entry, or 0 if it has none, and what the entry does to the key.
-pub type Decode<'a> = &'a dyn Fn(&[u8]) -> io::Result<(u64, Vec<Event>)>;
+/// Returns the time of an entry, or 0 if it has none, and what the entry does to each wanted key.
+pub type Decode<'a> = &'a dyn Fn(&[u8]) -> io::Result<(u64, Vec<(Vec<u8>, Event)>)>;
 
-/// The search for the changes of one key.
+/// Receives each line with its shard, and with its key if it is a change.
+pub type Visit<'a> = &'a mut dyn FnMut(u32, &[u8], Line);
+
+/// The search for the changes of some keys.
 pub struct Walk<'a> {
     /// The directory with the archive.
     pub target: &'a Location,
-    /// The database of the key.
+    /// The database of the keys.
     pub database: u8,
-    /// The slot of the key.
-    pub slot: u16,
+    /// The slot of the only key; `None` reads one whole shard after the other.
+    pub slot: Option<u16>,
     /// The times of the wall clock to search.
     pub times: RangeInclusive<u64>,
     /// Reads an entry.
@@ -49,7 +53,8 @@ struct Stretch<'a> {
 
 /// How far a walk has come.
 struct Position {
-    /// The lines are complete up to this time.
+    shard: u32,
+    /// The lines are complete up to this time; 0 before the first entry.
     at_ms: u64,
     /// Whether entries may be missing before the next one.
     follows_hole: bool,
@@ -58,23 +63,36 @@ struct Position {
 }
 
 impl Walk<'_> {
-    /// Adds the history of the key to `digest`.
-    pub fn run(&self, catalogue: &Catalogue, digest: &mut Digest) -> io::Result<()> {
-        let mut stretches: Vec<_> = catalogue.histories().flat_map(|history| self.stretches(&history)).collect();
-        stretches.sort_by_key(|(order, _)| *order);
-        let (mut at_ms, mut has_left) = (0, false);
-        for (_, stretch) in &stretches {
-            let is_seamless = stretch.follows_seal || has_left && stretch.arrives;
-            let mut position = Position { at_ms, follows_hole: !is_seamless, start: stretch.start };
-            let end = stretch.timeline.end_of(&stretch.entries);
-            if stretch.entries.at >= *self.times.start() {
-                self.read(stretch, &mut position, digest)?;
-                self.advance(&mut position, end, digest);
+    /// Passes the history of the keys to `visit`.
+    pub fn run(&self, catalogue: &Catalogue, visit: Visit<'_>) -> io::Result<()> {
+        let of_shards = catalogue.histories().map(|history| self.stretches(&history));
+        let chains: Vec<Vec<_>> =
+            if self.slot.is_some() { vec![of_shards.flatten().collect()] } else { of_shards.collect() };
+        let mut ends = Vec::new();
+        for mut stretches in chains {
+            stretches.sort_by_key(|(order, _)| *order);
+            let mut at_ms = 0;
+            // A new shard has no keys before its first slots.
+            let mut has_left = self.slot.is_none();
+            for (_, stretch) in &stretches {
+                let is_seamless = stretch.follows_seal || has_left && stretch.arrives;
+                let shard = stretch.timeline.id.shard;
+                let mut position = Position { shard, at_ms, follows_hole: !is_seamless, start: stretch.start };
+                let end = stretch.timeline.end_of(&stretch.entries);
+                if stretch.entries.at >= *self.times.start() {
+                    self.read(stretch, &mut position, visit)?;
+                    self.advance(&mut position, end, visit);
+                }
+                at_ms = end;
+                has_left = stretch.leaves;
             }
-            (at_ms, has_left) = (end, stretch.leaves);
+            // A shard without slots has no more keys.
+            if self.slot.is_some() || !has_left {
+                ends.push(at_ms);
+            }
         }
-        if at_ms <= *self.times.end() {
-            digest.add(Line { at_ms, event: Event::End });
+        if let Some(at_ms) = ends.into_iter().min().filter(|at_ms| at_ms <= self.times.end()) {
+            visit(0, &[], Line { at_ms, event: Event::End });
         }
         Ok(())
     }
@@ -97,7 +115,7 @@ impl Walk<'_> {
                 // Only a base tells the slots before it. Those from before a hole may be outdated.
                 let owns = match owners().next() {
                     Some((Mark { event: archive::Event::Base(_), .. }, owns)) => owns,
-                    _ => timeline.slots_at(run.first).map_or(timeline.id.shard == 0, |slots| slots.contains(self.slot)),
+                    _ => timeline.slots_at(run.first).map_or(timeline.id.shard == 0, |slots| self.is_among(slots)),
                 };
                 let mut open = owns.then_some((run.first, false));
                 for (mark, owns) in owners() {
@@ -113,17 +131,22 @@ impl Walk<'_> {
         stretches
     }
 
+    /// Whether a shard with these slots can have a wanted key.
+    fn is_among(&self, slots: &Slots) -> bool {
+        self.slot.map_or(!slots.is_empty(), |slot| slots.contains(slot))
+    }
+
     /// Whether the shard owns the slot at a mark; `None` if the mark has no slots.
     fn is_owner(&self, mark: &Mark) -> Option<bool> {
         match &mark.event {
-            archive::Event::Slots(slots) => Some(slots.contains(self.slot)),
-            archive::Event::Base(base) => Some(base.slots.contains(self.slot)),
+            archive::Event::Slots(slots) => Some(self.is_among(slots)),
+            archive::Event::Base(base) => Some(self.is_among(&base.slots)),
             archive::Event::Flush(_) => None,
         }
     }
 
     /// Reads a stretch, and continues after each object that is damaged or was deleted meanwhile.
-    fn read(&self, stretch: &Stretch<'_>, position: &mut Position, digest: &mut Digest) -> io::Result<()> {
+    fn read(&self, stretch: &Stretch<'_>, position: &mut Position, visit: Visit<'_>) -> io::Result<()> {
         let (Stretch { timeline, entries, .. }, since) = (stretch, *self.times.start());
         let directory = Directory::new(self.target, timeline.id);
         let mut next = first_object(&directory, since, |name| name.last >= entries.first)?;
@@ -140,9 +163,11 @@ impl Walk<'_> {
                     let (at, events) = (self.decode)(line)?;
                     (index, latest) = (index + 1, at.max(latest));
                     let at_ms = timeline.wall_time(index, latest);
-                    if at > 0 && self.advance(position, at_ms, digest) {
-                        let flush = flushes.binary_search(&index).ok().map(|_| Event::Flush);
-                        events.into_iter().chain(flush).for_each(|event| digest.add(Line { at_ms, event }));
+                    if at > 0 && self.advance(position, at_ms, visit) {
+                        let flush = flushes.binary_search(&index).ok().map(|_| (Vec::new(), Event::Flush));
+                        for (key, event) in events.into_iter().chain(flush) {
+                            visit(position.shard, &key, Line { at_ms, event });
+                        }
                     }
                     if index >= entries.last || latest > end {
                         return Ok(false);
@@ -153,7 +178,9 @@ impl Walk<'_> {
             match read {
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound) => {
                     let (at_ms, event) = (position.at_ms.max(since), Event::Error { cause: error.to_string() });
-                    self.times.contains(&at_ms).then(|| digest.add(Line { at_ms, event }));
+                    if self.times.contains(&at_ms) {
+                        visit(position.shard, &[], Line { at_ms, event });
+                    }
                     position.follows_hole = true;
                     next = first_object(&directory, name.at, |name| name.first > index + 1)?;
                 }
@@ -173,14 +200,19 @@ impl Walk<'_> {
     }
 
     /// Reports the gap and the start before the time `at_ms`. Returns whether that time is searched.
-    fn advance(&self, position: &mut Position, at_ms: u64, digest: &mut Digest) -> bool {
-        let before = std::mem::replace(position, Position { at_ms, follows_hole: false, start: None });
+    fn advance(&self, position: &mut Position, at_ms: u64, visit: Visit<'_>) -> bool {
+        let shard = position.shard;
+        let before = std::mem::replace(position, Position { shard, at_ms, follows_hole: false, start: None });
         let (from, is_searched) = (before.at_ms.max(*self.times.start()), self.times.contains(&at_ms));
         if before.follows_hole && (is_searched || from < at_ms && self.times.contains(&from)) {
-            digest.add(Line { at_ms: from.min(at_ms), event: Event::Gap { until_ms: at_ms } });
+            let line = match before.at_ms {
+                0 => Line { at_ms, event: Event::Begin { shard } },
+                _ => Line { at_ms: from.min(at_ms), event: Event::Gap { until_ms: at_ms } },
+            };
+            visit(shard, &[], line);
         }
         if let Some(start) = before.start.filter(|_| is_searched) {
-            digest.add(Line { at_ms, event: Event::Start { start } });
+            visit(shard, &[], Line { at_ms, event: Event::Start { start } });
         }
         is_searched
     }

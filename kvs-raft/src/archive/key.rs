@@ -1,5 +1,5 @@
-//! Defines `KeyFilter`, which finds the changes of one key in archived entries. It decodes only the operations that
-//! contain the key's text.
+//! Defines `KeyFilter`, which finds the changes of one key, or of the keys with a prefix, in archived entries. It decodes
+//! only the operations that may contain such a key.
 //!
 //! Invariant: a move between shards and the retirement of a journal are not changes.
 
@@ -14,6 +14,11 @@ use crate::storage::element::Element;
 
 /// What follows the term in an entry with operations.
 const BEFORE_TIME: &str = r#""write":{"at":"#;
+/// The start of a key in base64, whose text does not show its prefix.
+const BINARY_KEY: &str = r#""key":{"#;
+
+/// Changes with their stored keys.
+type KeyChanges = Vec<(Vec<u8>, KeyChange)>;
 
 /// What an entry does to a key.
 pub enum KeyChange {
@@ -27,9 +32,10 @@ pub enum KeyChange {
     Evicted,
 }
 
-/// Finds the changes of one key.
+/// Finds the changes of one key, or of the keys with a prefix.
 pub struct KeyFilter {
     key: Vec<u8>,
+    is_prefix: bool,
     /// The key as an entry has it.
     encoded: String,
 }
@@ -39,7 +45,18 @@ impl KeyFilter {
     #[must_use]
     pub fn new(key: Vec<u8>) -> Self {
         let encoded = text::serialize(&key, serde_json::value::Serializer).unwrap_or_default().to_string();
-        Self { key, encoded }
+        Self { key, is_prefix: false, encoded }
+    }
+
+    /// The filter for the stored keys with a prefix.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_prefix(prefix: Vec<u8>) -> Self {
+        let text = prefix.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        let mut encoded = serde_json::Value::from(text).to_string();
+        // A longer key continues in place of the closing quote.
+        encoded.pop();
+        Self { key: prefix, is_prefix: true, encoded }
     }
 
     /// Returns the time of an entry, or 0 if it has none, and its changes of the key.
@@ -47,6 +64,13 @@ impl KeyFilter {
     /// # Errors
     /// `InvalidData` if the line is not an entry.
     pub fn read(&self, line: &[u8]) -> io::Result<(u64, Vec<KeyChange>)> {
+        let (at, changes) = self.read_with_keys(line)?;
+        Ok((at, changes.into_iter().map(|(_, change)| change).collect()))
+    }
+
+    /// Like [`read`](Self::read), with the stored key of each change.
+    #[doc(hidden)]
+    pub fn read_with_keys(&self, line: &[u8]) -> io::Result<(u64, KeyChanges)> {
         // The error of a parser may quote a value.
         let cause = "an entry can't be decoded; use a server that is as new as the store";
         str::from_utf8(line)
@@ -55,23 +79,34 @@ impl KeyFilter {
             .ok_or_else(|| io::Error::new(ErrorKind::InvalidData, cause))
     }
 
-    fn decode(&self, line: &str) -> Option<(u64, Vec<KeyChange>)> {
+    fn may_match(&self, text: &str) -> bool {
+        text.contains(&self.encoded) || self.is_prefix && text.contains(BINARY_KEY)
+    }
+
+    fn matches(&self, key: &[u8]) -> bool {
+        if self.is_prefix { key.starts_with(&self.key) } else { key == self.key }
+    }
+
+    fn decode(&self, line: &str) -> Option<(u64, KeyChanges)> {
         let mut changes = Vec::new();
-        if let Some(at) = time_of(line).filter(|_| !line.contains(&self.encoded)) {
+        if let Some(at) = time_of(line).filter(|_| !self.may_match(line)) {
             return Some((at, changes));
         }
         let Line { write } = serde_json::from_str(line).ok()?;
         let Some(batch) = write.filter(|batch| !batch.raw) else { return Some((0, changes)) };
-        let is_evicted = batch.messages.iter().any(|it| it.channel == EVICTED_CHANNEL && it.payload == self.key);
-        for (index, text) in batch.operations.iter().enumerate().filter(|(_, it)| it.get().contains(&self.encoded)) {
+        let is_evicted =
+            |key: &[u8]| batch.messages.iter().any(|it| it.channel == EVICTED_CHANNEL && it.payload == key);
+        for (index, text) in batch.operations.iter().enumerate().filter(|(_, it)| self.may_match(it.get())) {
             let element: Element = serde_json::from_str(text.get()).ok()?;
-            let change = element.to_change().filter(|(key, _)| *key == self.key && !element.is_silent());
-            let Some((_, held)) = change else { continue };
+            let change = element.to_change().filter(|(key, _)| self.matches(key) && !element.is_silent());
+            let Some((key, held)) = change.map(|(key, held)| (key.to_vec(), held)) else { continue };
             let has_expired = batch.expired.binary_search(&index).is_ok();
-            changes.extend(has_expired.then_some(KeyChange::Expired));
-            changes.push(match held.filter(|held| held.expires_at.is_none_or(|at| at > batch.at)) {
+            if has_expired {
+                changes.push((key.clone(), KeyChange::Expired));
+            }
+            let change = match held.filter(|held| held.expires_at.is_none_or(|at| at > batch.at)) {
                 None if has_expired => continue,
-                None if is_evicted => KeyChange::Evicted,
+                None if is_evicted(&key) => KeyChange::Evicted,
                 None => KeyChange::Removed,
                 Some(held) => {
                     let size = match element.into_step() {
@@ -80,7 +115,8 @@ impl KeyFilter {
                     };
                     KeyChange::Stored(held, size)
                 }
-            });
+            };
+            changes.push((key, change));
         }
         Some((batch.at, changes))
     }

@@ -1,5 +1,6 @@
-//! Implements `kvs-server history`, which lists the changes of one key from an archive. It is not a variant of the
-//! public enum of commands, because programs match that enum exhaustively.
+//! Implements `kvs-server history`, which lists the changes of a key or a prefix from an archive. `kvs-client history`
+//! and `kubectl kvs history` run it, and the help shows only them. It is not a variant of the public enum of commands,
+//! because programs match that enum exhaustively.
 //!
 //! Invariant: without `--values`, neither the output nor an error has a value.
 
@@ -8,13 +9,17 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Parser;
-use kvs_engine::database::{DATABASES, stored_key};
+use kvs_engine::backup::is_of_group;
+use kvs_engine::database::{DATABASES, split, stored_key};
 use kvs_engine::{Held, Kind};
 use kvs_objects::archive::Catalogue;
-use kvs_objects::archive::changes::{Digest, Event, State};
+use kvs_objects::archive::bursts::Bursts;
+use kvs_objects::archive::changes::{Digest, Event, Line, State};
+use kvs_objects::archive::hints::Hints;
 use kvs_objects::archive::time::{self, Zone};
-use kvs_objects::archive::walk::Walk;
+use kvs_objects::archive::walk::{Visit, Walk};
 use kvs_objects::origin::Wanted;
+use kvs_objects::selection::Pattern;
 use kvs_protocol::shards::slot_of;
 use kvs_raft::{KeyChange, KeyFilter};
 
@@ -24,6 +29,10 @@ use crate::error::ServerError;
 
 /// How much of a string `--values` prints, in bytes.
 const MAX_VALUE_BYTES: usize = 1024;
+/// The default of `--limit` for a key.
+const KEY_LIMIT: usize = 100;
+/// The default of `--limit` for a prefix.
+const PREFIX_LIMIT: usize = 8;
 
 /// List when a key was created, changed, removed, expired or evicted, from an archive
 ///
@@ -32,11 +41,17 @@ const MAX_VALUE_BYTES: usize = 1024;
 #[derive(Debug, Parser)]
 #[command(
     name = "history",
+    hide = true,
     after_help = "Examples:\n  kvs-server history --from /backups queue:mail\n  kvs-server history --from s3://backups/orders cart:7 --since 14:00 --values"
 )]
 pub(crate) struct History {
     /// The key
-    key: OsString,
+    #[arg(required_unless_present = "prefix")]
+    key: Option<OsString>,
+
+    /// Sum up the changes of all keys with this prefix instead
+    #[arg(long, conflicts_with = "key")]
+    prefix: Option<OsString>,
 
     /// The directory with the archive, or a URL such as s3://BUCKET/PATH, which uses the AWS_* environment variables
     #[arg(long, value_name = "DIR")]
@@ -54,15 +69,16 @@ pub(crate) struct History {
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     until: Option<u64>,
 
-    /// Print this many of the newest lines. Of the older ones, ordinary changes are left out
-    #[arg(long, value_name = "LINES", default_value_t = 100)]
-    limit: usize,
+    /// Print this many of the newest lines. Of the older ones, ordinary changes are left out [default: 100; with
+    /// --prefix, 8 beside one for each kind of change]
+    #[arg(long, value_name = "LINES")]
+    limit: Option<usize>,
 
     /// Print the first 1024 bytes of each string, too
     #[arg(long)]
     values: bool,
 
-    /// The key is given in hexadecimal digits
+    /// The key or the prefix is given in hexadecimal digits
     #[arg(long)]
     hex: bool,
 
@@ -87,14 +103,16 @@ impl History {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let report =
             |error: &ServerError| self.termination_log.iter().for_each(|path| error.write_termination_log(path));
-        let (digest, zone) = (self.read().inspect_err(report)?, Zone::local());
-        let mut lines = digest.finish().map(|line| if self.json { to_json(&line) } else { line.text(&zone) });
+        let zone = Zone::local();
+        let lines = self.read().inspect_err(report)?;
+        let mut lines = lines.into_iter().map(|line| if self.json { to_json(&line) } else { line.text(&zone) });
         lines.try_for_each(|line| writeln!(out, "{line}")).and_then(|()| out.flush()).map_err(stdout_error)?;
         Ok(Verdict::Sound)
     }
 
-    fn read(&self) -> Result<Digest, ServerError> {
-        let (target, key) = (&locate(&self.from)?, self.key()?);
+    fn read(&self) -> Result<Vec<Line>, ServerError> {
+        let target = &locate(&self.from)?;
+        let pattern = self.pattern()?;
         let times = time::range(self.since, self.until).map_err(ServerError::Configuration)?;
         let unreadable = |error| ServerError::io(format!("cannot read the archive in {target}"), error);
         let wanted = self.from_store.as_deref().map_or(Wanted::Own(self.own_store.as_deref()), Wanted::Named);
@@ -103,19 +121,47 @@ impl History {
         if catalogue.timelines.values().all(|timeline| timeline.runs.is_empty()) {
             return Err(ServerError::Configuration(format!("there is no archive in {target}; check the path")));
         }
-        let (filter, mut digest) = (KeyFilter::new(stored_key(self.db, &key).into()), Digest::new(self.limit));
-        let decode = &|line: &[u8]| {
-            filter.read(line).map(|(at, changes)| (at, changes.into_iter().map(|it| self.event_of(it)).collect()))
+        // Passes the changes of the stored keys that a filter finds and `is_wanted` accepts.
+        let walk = |filter: KeyFilter, slot, is_wanted: &dyn Fn(u8) -> bool, visit: Visit<'_>| {
+            let decode = &|line: &[u8]| {
+                let (at, changes) = filter.read_with_keys(line)?;
+                let wanted = changes.into_iter().filter(|(key, _)| is_wanted(split(key).0) && !is_of_group(key));
+                Ok((at, wanted.map(|(key, change)| (key, self.event_of(change))).collect()))
+            };
+            Walk { target, database: self.db, slot, times: times.clone(), decode }
+                .run(&catalogue, visit)
+                .map_err(unreadable)
         };
-        let walk = Walk { target, database: self.db, slot: slot_of(&key), times, decode };
-        walk.run(&catalogue, &mut digest).map(|()| digest).map_err(unreadable)
+        let stored = stored_key(self.db, &pattern.start).into_owned();
+        let mut lines = if pattern.is_prefix {
+            let mut bursts = Bursts::default();
+            let visit = &mut |shard, key: &[u8], line| bursts.add(shard, split(key).1, line);
+            walk(KeyFilter::with_prefix(stored), None, &|database| database == self.db, visit)?;
+            bursts.finish(self.limit.unwrap_or(PREFIX_LIMIT))
+        } else {
+            let mut digest = Digest::new(self.limit.unwrap_or(KEY_LIMIT));
+            walk(KeyFilter::new(stored), Some(slot_of(&pattern.start)), &|_| true, &mut |_, _, line| digest.add(line))?;
+            digest.finish().collect()
+        };
+        if !lines.iter().any(|line| line.event.is_change()) {
+            let mut hints = Hints::new(self.db, &pattern);
+            walk(KeyFilter::with_prefix(Vec::new()), None, &|_| true, &mut |_, stored, line| {
+                if line.event.is_change() {
+                    let (database, key) = split(stored);
+                    hints.add(database, key);
+                }
+            })?;
+            lines.insert(0, Line { at_ms: *times.start(), event: Event::None { hint: hints.text() } });
+        }
+        Ok(lines)
     }
 
-    fn key(&self) -> Result<Vec<u8>, ServerError> {
-        let typed = self.key.as_encoded_bytes();
+    fn pattern(&self) -> Result<Pattern, ServerError> {
+        let typed = self.key.as_ref().or(self.prefix.as_ref()).map_or(&[][..], |word| word.as_encoded_bytes());
         let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair.get(..2)?).ok()?, 16).ok();
-        let key = if self.hex { typed.chunks(2).map(byte).collect() } else { Some(typed.to_vec()) };
-        key.ok_or_else(|| ServerError::Configuration("with --hex, give two hexadecimal digits for each byte".into()))
+        let start = if self.hex { typed.chunks(2).map(byte).collect() } else { Some(typed.to_vec()) };
+        let invalid = || ServerError::Configuration("with --hex, give two hexadecimal digits for each byte".into());
+        Ok(Pattern { start: start.ok_or_else(invalid)?, is_prefix: self.prefix.is_some() })
     }
 
     fn event_of(&self, change: KeyChange) -> Event {

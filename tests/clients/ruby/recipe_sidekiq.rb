@@ -7,7 +7,7 @@ JOBS = 10_000
 
 # The line of the queue's history before its removal.
 def last_good_line
-  lines = `kvs-server history --from "$KVS_RESTORE_FROM" queue:mail`.lines
+  lines = `kvs-client history --from "$KVS_RESTORE_FROM" queue:mail`.lines
   lines.each_cons(2).find { |_, line| line.include?("removed") }&.first
 end
 

@@ -7,7 +7,6 @@ use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use kvs_objects::selection::{self, Selection};
 use serde::Deserialize;
@@ -19,8 +18,8 @@ use super::Report;
 use crate::error::{Error, cannot_write};
 use crate::interrupt::DeferredSignals;
 use crate::transfer::import::OldKeys;
+use crate::transfer::server_program::{self, SERVER, cannot_run};
 
-const SERVER: &str = "kvs-server";
 /// The start of the directory's name.
 const PREFIX: &str = "kvs-client-scratch-";
 /// The file for the server's standard error. It is created once the directory is locked.
@@ -89,24 +88,16 @@ impl Scratch {
         self.directory.path().join(name)
     }
 
-    /// A command of the server beside this program, or else of that in `PATH`.
     fn server(&self, verb: &str) -> Command {
-        let beside = std::env::current_exe().ok().map(|own| own.with_file_name(SERVER)).filter(|path| path.is_file());
-        let mut command = Command::new(beside.unwrap_or_else(|| SERVER.into()));
-        command.args([verb, "--engine=kvs", "--data-dir"]).arg(self.path("data")).stdin(Stdio::null());
-        // Ctrl-C must reach only the client, which cleans up.
-        command.process_group(0);
+        let mut command = server_program::command();
+        command.args([verb, "--engine=kvs", "--data-dir"]).arg(self.path("data"));
         command
     }
 
     async fn run(&self, command: &mut Command) -> Result<(), Error> {
         let errors = self.path(ERRORS);
         let child = command.stderr(File::create(&errors).map_err(|error| cannot_write(&errors, &error))?).spawn();
-        let mut child = child.map_err(|error| {
-            Error::Data(format!(
-                "cannot run {SERVER}, which reads the old data: {error}; install it beside this program"
-            ))
-        })?;
+        let mut child = child.map_err(|error| cannot_run(&error))?;
         let status = self.signals.interruptible(async { child.wait().await.map_err(Error::Runtime) }).await;
         if status.is_err() {
             // It fails only if the server has exited.
