@@ -56,6 +56,10 @@ pub(crate) async fn run(
         KubectlCommand::Logs(flags) => logs::run(cluster, id, flags).await,
         KubectlCommand::Report(flags) => report::run(cluster, id, flags, output).await,
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
+        KubectlCommand::Backups(flags) if let Some(until) = flags.until => {
+            let database = connection.db.filter(|_| connection.has_db_flag);
+            backups::print_point(cluster, id, until, database, flags, output).await
+        }
         KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
         KubectlCommand::HandOver(flags) if flags.force => hand_over::forced(cluster, id, flags, output).await,
         KubectlCommand::HandOver(flags) => {

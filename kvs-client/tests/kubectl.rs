@@ -556,6 +556,24 @@ fn backups_lists_a_bucket_or_names_the_cause_and_deletes_its_job() {
 }
 
 #[test]
+fn backups_until_and_history_pass_the_flags_of_the_client_to_their_jobs() {
+    let point =
+        json!({"point": {"until": "latest", "atMs": 0, "flush": {"database": 3, "keys": 2}, "shards": [], "bytes": 1}});
+    for (line, log, flag, printed) in [
+        ("backups orders --until before-flush --db 3", point, "--db=3", "before a flush of 2 keys of database 3"),
+        ("history orders --prefix a:", json!({"atMs": 0, "event": "before"}), "--prefix=613a", "restore this time"),
+    ] {
+        let setup = with_listing(0, "");
+        setup.cluster.state().objects.insert(0, ("/pods/p/log", 200, format!("{log}\n").into()));
+        let outcome = setup.run(&format!("{line} {BUCKET} --image server"));
+        assert!(outcome.text().contains(printed), "{outcome:?}");
+        assert!(setup.writes()[0].1.to_string().contains(flag), "{line}");
+    }
+    let outcome = with_listing(2, "").run(&format!("history orders --prefix a: {BUCKET} --image server"));
+    outcome.assert_fails_naming(8, &["the image is too old"]);
+}
+
+#[test]
 fn a_listing_without_a_node_names_the_cause_before_its_deadline() {
     let setup = with_listing(0, "");
     let pending = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "a taint"});

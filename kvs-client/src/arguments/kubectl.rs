@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
+use kvs_objects::archive::Until;
 use kvs_protocol::hand_over::Successor;
 
 use super::history::HistoryQuery;
@@ -231,6 +232,12 @@ pub(crate) struct KubectlBackupsFlags {
     pub(crate) namespace: Option<String>,
     #[command(flatten)]
     pub(crate) target: Box<TargetFlags>,
+    /// Print only the state that a restore to this time would give: such as 14:02, latest or before-flush
+    #[arg(long, value_name = "TIME", env = "KVS_BACKUPS_UNTIL", requires = "name")]
+    pub(crate) until: Option<Until>,
+    /// With --until, the store, if the archive has several
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_BACKUPS_FROM_STORE", requires = "until")]
+    pub(crate) from_store: Option<String>,
     /// The server image that reads the backups; by default that of the store or the operator
     #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
     pub(crate) image: Option<String>,

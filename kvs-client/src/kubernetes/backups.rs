@@ -127,6 +127,22 @@ pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupsFlags, output: 
     archives.iter().try_for_each(|it| output.report(&escape::join(&it.lines(&Zone::local())), &json!({"archive": it})))
 }
 
+/// Prints the state to which `until` leads. With a `database`, the flushes of the others don't count.
+pub(super) async fn print_point(
+    cluster: &Cluster,
+    id: &StoreName,
+    until: Until,
+    database: Option<u8>,
+    flags: &KubectlBackupsFlags,
+    output: Output,
+) -> Result<(), Error> {
+    let store = &cluster.store_if_any(&id.name).await?;
+    let target = Target::find_archive(store, &id.name, &flags.target)?;
+    let reader = Reader { cluster, store, image: flags.image.as_deref(), limit: Duration::from_secs(flags.wait) };
+    let point = reader.resolve(&target, until, id, flags.from_store.as_deref(), database).await?;
+    output.report(&point.describe(&Zone::local()), &json!({"point": point}))
+}
+
 fn print(backups: &[Listed], output: Output) -> Result<(), Error> {
     let width = backups.iter().map(|backup| backup.path.len()).max().unwrap_or(0).max("PATH".len());
     let store_width =
