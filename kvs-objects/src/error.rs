@@ -52,6 +52,11 @@ pub(crate) fn is_outage(error: &io::Error) -> bool {
     ServiceError::within(error).is_some_and(|error| !matches!(error.cause, None | Some(Cause::AccessDenied)))
 }
 
+/// Whether the service has denied access.
+pub(crate) fn is_denied(error: &io::Error) -> bool {
+    ServiceError::within(error).is_some_and(|error| error.cause == Some(Cause::AccessDenied))
+}
+
 /// The description of a cause, and the next step.
 const fn words(cause: Option<Cause>) -> (&'static str, &'static str) {
     match cause {

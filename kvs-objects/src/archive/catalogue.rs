@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::history::History;
 use super::layout::{Directory, MarkKind, ObjectName, PARALLEL, TimelineId, at_once};
 use super::timeline::{Item, Timeline};
-use crate::error::is_outage;
+use crate::error::{is_denied, is_outage};
 use crate::location::Location;
 use crate::origin::{Wanted, choose_owner};
 
@@ -212,6 +212,8 @@ fn read_any<T: DeserializeOwned>(copies: &[Location]) -> io::Result<Option<T>> {
 pub(super) fn read_json<T: DeserializeOwned>(object: &Location) -> io::Result<Option<T>> {
     match object.read(MAX_RECORD_BYTES) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        // Some services deny access to a missing object. A listing shows whether it exists.
+        Err(error) if is_denied(&error) && object.info()?.is_none() => Ok(None),
         text => Ok(Some(serde_json::from_slice(&text?)?)),
     }
 }
