@@ -234,10 +234,10 @@ impl Handler {
         }
     }
 
-    /// Runs a request about the whole group. The log exposes as much as a backup. A forfeit and a seal are like a flush.
+    /// Runs a request about the whole group. The log exposes as much as a backup. A seal needs no further
+    /// right, because each archiver must be able to seal its store after a forced hand-over. A forfeit is like a flush.
     pub(crate) fn maintain(&self, request: Maintenance, session: &Session) -> Reply {
-        let scope =
-            if matches!(&request, Maintenance::Log(log) if log.seal.is_none()) { Scope::DATABASES } else { Scope::ALL };
+        let scope = if matches!(request, Maintenance::Log(_)) { Scope::DATABASES } else { Scope::ALL };
         match session.authorize(BACKUP.role(), || scope, || "this command") {
             Ok(()) => GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()),
             Err(refusal) => Reply::Refused(refusal),

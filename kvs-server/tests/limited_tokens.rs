@@ -130,6 +130,17 @@ fn json_requests_watches_and_backups_keep_the_limits() {
 }
 
 #[test]
+fn a_token_that_may_archive_may_seal() {
+    let (server, _here) = start();
+    // This server has no Raft log, which it says only to a client with the right.
+    for (token, code) in [(DEPLOY, "not_supported"), (CACHE, "forbidden"), (SCALER, "forbidden")] {
+        let mut wire = Wire::connect(server.addr);
+        wire.ask(&format!(r#"{{"auth":{{"token":"{token}"}}}}"#));
+        assert_eq!(code_of(&wire.ask(r#"{"log":{"seal":"west"}}"#)), code, "{token}");
+    }
+}
+
+#[test]
 fn notifications_of_other_databases_are_not_delivered() {
     let (server, _here) = start();
     let (mut admin, mut subscriber) = (connect(&server, ADMIN, 0), connect(&server, SHOP, 1));
