@@ -114,7 +114,7 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         }
         Command::HandOver(flags) => match &flags.force {
             Some(target) => archive::hand_over::forced(target, &flags, output),
-            None => archive::hand_over::planned(&mut *session()?, flags.to, flags.wait, output).await,
+            None => archive::hand_over::planned(&mut *session()?, flags.to, flags.wait, flags.yes, output).await,
         },
         Command::Forfeit(flags) => forfeit::run(&mut *session()?, &flags, output).await,
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,

@@ -74,11 +74,15 @@ impl Output {
         if self == Self::Json { self.done(object) } else { write(&[text.as_bytes(), b"\n"]) }
     }
 
+    /// Whether a user is there to respond to a question.
+    pub(crate) fn can_ask(self) -> bool {
+        self != Self::Json && io::stdin().is_terminal()
+    }
+
     /// Asks the user, if there is one. Without consent, reports that nothing was changed, in JSON as `plan`.
     pub(crate) fn confirms(self, question: &str, plan: &Value) -> Result<bool, Error> {
         let mut answer = String::new();
-        let agrees = self != Self::Json
-            && io::stdin().is_terminal()
+        let agrees = self.can_ask()
             && write!(io::stderr(), "{question} [y/N] ").and_then(|()| io::stdin().read_line(&mut answer)).is_ok()
             && matches!(&answer.trim().to_ascii_lowercase()[..], "y" | "yes");
         if !agrees {

@@ -152,7 +152,7 @@ const WRITES: [&str; 7] = [
 ];
 
 fn spawn(archiver: &mut Command) -> Running {
-    Running(archiver.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+    Running(archiver.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
 }
 
 /// The last report of the archiver to a server.

@@ -8,7 +8,9 @@
 //! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
 //! archive/shard-0-GROUP/END                         another timeline has taken over, or a standby may
 //! archive/shard-0-GROUP/OUTCOME                     the standby has taken over, or a restore has cancelled that
-//! archive/shard-0-GROUP/STANDBY                     empty; a standby has tested its right to write
+//! archive/shard-0-GROUP/STANDBY.NAME                a standby has followed the timeline, and may write
+//! archive/shard-0-GROUP/PROBE.NAME.ID               a hand-over asks that standby whether it can take over
+//! archive/shard-0-GROUP/RESPONSE.NAME.ID            the standby can
 //! ```
 //!
 //! Invariants:
@@ -27,6 +29,8 @@ mod history;
 mod layout;
 mod log;
 mod point;
+#[doc(hidden)]
+pub mod probe;
 mod records;
 mod spans;
 #[cfg(test)]
@@ -40,6 +44,8 @@ mod write;
 pub use catalogue::Catalogue;
 pub use history::{FOUNDING_INDEX, History};
 pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
+#[doc(hidden)]
+pub use log::read_available;
 pub use log::{LogWriter, checksum_of_entry, read_log};
 pub use point::{Flushed, Part, Point};
 pub use records::{Begin, End, Outcome, Start};

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::hand_over::{HandOver, Successor};
+use crate::hand_over::{HandOver, Probe, ProbeReport, Successor};
 use crate::shards::Slots;
 
 /// The file of a response to `log` that has the entries, one on each line.
@@ -29,6 +29,10 @@ pub struct LogRequest {
     /// First seals the store for this successor, unless it is sealed already.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seal: Option<Successor>,
+    /// Asks the archiver to pass this probe to a standby. The request holds for a few seconds.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probe: Option<Probe>,
 }
 
 /// Names an entry of a log.
@@ -83,6 +87,10 @@ pub struct Page {
     /// The last report of the archiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// The probes that clients wait for.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub probes: Vec<Probe>,
     /// The number of keys at `head`.
     pub keys: u64,
     /// The addresses at which clients reach the members that respond.
@@ -208,6 +216,10 @@ pub struct Progress {
     /// Where the archive has ended the log of this group for a successor.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub handed_over: Option<HandOver>,
+    /// The probes of the last page that the archive has.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub probes: Vec<ProbeReport>,
 }
 
 impl Progress {

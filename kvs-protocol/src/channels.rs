@@ -23,5 +23,8 @@ pub const FORFEIT_NOTE: &[u8] = b"\0kvs/shard/\0note/forfeit";
 pub const SEAL_REQUEST: &[u8] = b"\0kvs/shard/\0note/seal-request";
 /// The channel of the [`Successor`](crate::hand_over::Successor) in the entry that seals a store.
 pub const SEAL_NOTE: &[u8] = b"\0kvs/shard/\0note/seal";
+/// The channel of a [`Probe`](crate::hand_over::Probe).
+#[doc(hidden)]
+pub const PROBE_NOTE: &[u8] = b"\0kvs/shard/\0note/probe";
 /// The channel on which a stopping member announces that it waits for the archive.
 pub const STOPPING_NOTE: &[u8] = b"\0kvs/shard/\0note/stopping";

@@ -26,6 +26,29 @@ pub struct HandOver {
     pub index: u64,
 }
 
+/// Asks a standby whether it can take over. A hand-over changes nothing until the standby has responded.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probe {
+    /// The standby.
+    pub to: Successor,
+    /// A random number, so that the response to an earlier probe does not count.
+    pub id: u64,
+}
+
+/// What an archive shows about a [`Probe`] that it has.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProbeReport {
+    /// The probe.
+    pub probe: Probe,
+    /// Whether the standby has responded.
+    pub has_response: bool,
+    /// The standbys that have followed the timeline at any time.
+    pub standbys: Vec<Successor>,
+}
+
 /// How far a standby has come.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -214,7 +214,9 @@ impl ReplicatedStore {
         let Node { own, network, .. } = &*self.shared.node;
         let others = network.contacts().into_values().filter_map(|contact| contact.hello.client_address.clone());
         let (members, addresses) = (own.members.len(), others.chain(own.client_address.get().cloned()).collect());
-        page::read(&self.shared.frontend, after, send).map(|page| archive::Page { members, addresses, ..page })
+        // The probes are read first, so that the page includes their entries.
+        let probes = self.shared.frontend.store.notes.probes(own.clock.now());
+        page::read(&self.shared.frontend, after, send).map(|page| archive::Page { members, addresses, probes, ..page })
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has

@@ -23,6 +23,7 @@ mod seal;
 mod small_file;
 #[cfg(feature = "replication")]
 mod standby;
+pub(crate) mod standby_status;
 mod swap;
 pub(crate) mod volume;
 

@@ -35,9 +35,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::{Admin, AdminState, OpenState};
 use crate::connection::cohort;
-use crate::data_dir::DataDir;
 use crate::data_dir::last_failure::LastFailure;
 use crate::data_dir::volume::Volume;
+use crate::data_dir::{DataDir, restored};
 use crate::diagnostics::scheduler_delay;
 use crate::error::ServerError;
 use crate::handler::Handler;
@@ -86,6 +86,7 @@ pub struct Server {
 /// Every [`ServerError`].
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
     let data_dir = DataDir::choose(&settings)?;
+    restored::refuse_unfinished(&data_dir)?;
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
     if std::env::var_os(AWAIT_MEMBERS_VARIABLE).is_some_and(|value| value == "true") {

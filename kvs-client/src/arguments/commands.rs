@@ -175,13 +175,16 @@ pub(crate) struct HandOverFlags {
     /// The name of the standby
     #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TO")]
     pub(crate) to: Successor,
-    /// The maximum time to wait for the archiver
+    /// The maximum time to wait for the archiver; the standby gets at most 30 s of it
     #[arg(long, value_name = "TIME", default_value = "5m", env = "KVS_HAND_OVER_WAIT", value_parser = duration)]
     pub(crate) wait: Duration,
+    /// Don't ask on a terminal
+    #[arg(long, env = "KVS_HAND_OVER_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
     /// The store is lost: print where its archive in DIR ends; needs no server
     #[arg(long, value_name = "DIR", env = "KVS_HAND_OVER_FORCE")]
     pub(crate) force: Option<PathBuf>,
-    /// With --force, accept the loss of the later writes, and end this timeline
+    /// With --force, accept the loss of the later writes, and hand over the data of this timeline
     #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TIMELINE", requires = "force",
           value_parser = |name: &str| TimelineId::try_from(name.to_owned()))]
     pub(crate) timeline: Option<TimelineId>,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
-use kvs_objects::archive::Until;
+use kvs_objects::archive::{TimelineId, Until};
 use kvs_protocol::hand_over::Successor;
 
 use super::history::HistoryQuery;
@@ -319,8 +319,12 @@ pub(crate) struct KubectlHandOverFlags {
     /// In the standby's cluster: take over without the writes that the archive lacks; prints the loss and asks first
     #[arg(long, env = "KVS_KUBECTL_HAND_OVER_FORCE", value_parser = BoolishValueParser::new())]
     pub(crate) force: bool,
-    /// With --force, don't ask
-    #[arg(long, env = "KVS_HAND_OVER_YES", value_parser = BoolishValueParser::new(), requires = "force")]
+    /// With --force, after the store has started empty: the timeline of the former data
+    #[arg(long, value_name = "NAME", env = "KVS_HAND_OVER_TIMELINE", requires = "force",
+          value_parser = |name: &str| TimelineId::try_from(name.to_owned()))]
+    pub(crate) timeline: Option<TimelineId>,
+    /// Don't ask
+    #[arg(long, env = "KVS_HAND_OVER_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
     /// The maximum time to wait for each step
     #[arg(long, value_name = "SECONDS", default_value_t = 300, env = "KVS_KUBECTL_WAIT",

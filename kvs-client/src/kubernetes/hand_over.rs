@@ -40,7 +40,7 @@ pub(super) async fn planned(
     } else if source::is_archiver_down(cluster, &store).await {
         "has no running archiver; try again when it runs"
     } else {
-        return hand_over::planned(session, to, Duration::from_secs(flags.wait), output).await;
+        return hand_over::planned(session, to, Duration::from_secs(flags.wait), flags.yes, output).await;
     };
     Err(refusal(id, obstacle))
 }
@@ -76,7 +76,7 @@ pub(super) async fn forced(
     output.report(&text, &json!({"store": id.to_string(), "to": to, "point": point}))
 }
 
-/// Shows the loss and, if the user agrees, ends the newest timeline.
+/// Shows the loss and, if the user agrees and the standby responds, ends the newest timeline.
 async fn end_archive(
     reader: &Reader<'_>,
     id: &StoreName,
@@ -95,16 +95,22 @@ async fn end_archive(
                 .pop();
         cut.ok_or_else(|| Error::from(ClusterError::WrongState("the Job left no result; try again".to_owned())))
     };
-    let cut = run(None).await?;
-    // If another user was faster, the newest timeline may be that of this store.
-    if cut.is_done || standby::name(&reader.cluster.store(&id.name).await?).is_none() {
-        return Ok(());
-    }
-    print_info(&cut.describe(to));
-    if !flags.yes && !output.confirms("Take over?", &json!({"handOver": cut}))? {
+    let (timeline, loss, plan) = if let Some(timeline) = flags.timeline {
+        let loss = format!("{to} would continue the data of {timeline}, and lose all later writes");
+        (timeline, loss, json!({"timeline": timeline}))
+    } else {
+        let cut = run(None).await?;
+        // If another user was faster, the newest timeline may be that of this store.
+        if cut.is_done || standby::name(&reader.cluster.store(&id.name).await?).is_none() {
+            return Ok(());
+        }
+        (cut.timeline, cut.describe(to), json!(cut))
+    };
+    print_info(&loss);
+    if !flags.yes && !output.confirms("Take over?", &json!({"handOver": plan}))? {
         return Err(Error::Reported(NOT_CONFIRMED));
     }
-    print_info(&run(Some(format!("--timeline={}", cut.timeline))).await?.describe(to));
+    print_info(&run(Some(format!("--timeline={timeline}"))).await?.describe(to));
     Ok(())
 }
 

@@ -1,7 +1,10 @@
 //! Hands stores over to standbys, with a fault at each step.
 
+mod model;
+
 use std::fs;
-use std::net::SocketAddr;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::thread::{self, JoinHandle};
 
 use kvs_objects::Location;
@@ -81,6 +84,16 @@ fn count(server: &Server) -> JoinHandle<i64> {
     })
 }
 
+/// Seals a store, like a command that is killed then, and whose standby fails right after its response.
+pub(super) fn seal(server: &Server, to: &str) {
+    until("the store grants the seal", || {
+        let mut stream = TcpStream::connect(server.addr).unwrap();
+        writeln!(stream, r#"{{"log":{{"seal":"{to}"}}}}"#).unwrap();
+        BufReader::new(stream).lines().next();
+        server.run(["count"]).errors.contains("READONLY").then_some(())
+    });
+}
+
 fn is_sealed(server: &Server) {
     let ask = |line: &str| {
         let reply = || Client::connect(server.addr).try_ask(&Vec::from_iter(line.split(' ')));
@@ -129,10 +142,10 @@ fn a_hand_over_survives_the_death_of_its_command_archiver_members_and_standby() 
     Standby::start(&scene, "west", "west").reaches(0);
     members[0].succeed("set counter 0");
     let counters = members.each_ref().map(count);
-    let command = spawn(&mut members[1].client(["hand-over", "--to", "west"]));
+    seal(&members[1], "west");
     let total = counters.into_iter().map(|counter| counter.join().unwrap()).fold(0, i64::max);
     members[2].run(["hand-over", "--to", "west", "--wait", "1ms"]).assert_fails_naming(6, &["has not ended"]);
-    drop((command, members));
+    drop(members);
 
     // The founder, which was the leader, stays away.
     let members = [&peers[1], &peers[2]].map(start);
@@ -155,7 +168,7 @@ fn race(scene: &Scene, line: &str) -> [&'static str; 2] {
 }
 
 #[test]
-fn of_two_hand_overs_one_holds_and_a_restore_cancels_it() {
+fn a_restore_cancels_a_hand_over_whose_standby_has_failed() {
     let scene = Scene::new(None);
     let server = scene.member("data");
     server.run(["hand-over", "--to", "west"]).assert_fails_naming(6, &["nothing was changed"]);
@@ -163,7 +176,9 @@ fn of_two_hand_overs_one_holds_and_a_restore_cancels_it() {
     let archiver = archive(&scene, &server);
     server.succeed("set last write");
     let expected = content(&server);
-    let [winner, loser] = race(&scene, &format!("kvs-client --addr {} hand-over", server.addr));
+    let [winner, loser] = ["west", "north"];
+    seal(&server, winner);
+    server.run(["hand-over", "--to", loser]).assert_fails_naming(7, &["already handed over to west"]);
     let standby = Standby::start(&scene, loser, "standby");
     standby.complains(&format!("handed over to {winner}"));
     server.succeed(&format!("backup {}", scene.path("backup").display()));
@@ -198,6 +213,7 @@ fn no_restore_and_no_recovery_lifts_the_seal_when_the_standby_has_taken_over() {
     let (scene, peer) = (Scene::new(None), free_address().to_string());
     let east = ready(member(&scene, "east", (&peer, &peer), ""));
     let archiver = archive(&scene, &east);
+    seal(&east, "west");
     east.succeed("hand-over --to west");
     // The backup also writes the seal into the files of the store.
     east.succeed(&format!("backup {}", scene.path("backup").display()));
@@ -216,11 +232,17 @@ fn no_restore_and_no_recovery_lifts_the_seal_when_the_standby_has_taken_over() {
     is_sealed(&member(&scene, "east", (&peer, &peer), ""));
 }
 
-/// Forces a hand-over to `west`.
-fn force(scene: &Scene) {
+/// The `--timeline` that a forced hand-over asks for.
+fn timeline_to_force(scene: &Scene) -> String {
     let plan = scene.run("kvs-client hand-over --to west --force TARGET");
-    let timeline = plan.errors.split_whitespace().next_back().unwrap();
-    scene.succeed(&format!("kvs-client hand-over --to west --force TARGET --timeline {timeline}"));
+    plan.errors.split_whitespace().next_back().unwrap().to_owned()
+}
+
+/// Forces a hand-over to a new standby `west`, and waits until it has taken over.
+fn force(scene: &Scene) {
+    let standby = Standby::start(scene, "west", "west");
+    scene.succeed(&format!("kvs-client hand-over --to west --force TARGET --timeline {}", timeline_to_force(scene)));
+    standby.finishes();
 }
 
 #[test]
@@ -228,7 +250,6 @@ fn a_store_that_is_recovered_after_a_forced_hand_over_is_sealed() {
     let scene = Scene::new(None);
     drop(archive(&scene, &scene.member("east")));
     force(&scene);
-    Standby::start(&scene, "west", "west").finishes();
     restore_is_refused(&scene, "TARGET --until latest", "has taken over");
     scene.succeed("kvs-server recover --data-dir east");
     let east = scene.member("east");
@@ -252,7 +273,6 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
 
     drop(archiver);
     let _archiver = scene.start_archiver(east.addr, "--interval 50ms");
-    Standby::start(&scene, "west", "west").finishes();
     let west = scene.member("west");
     west.succeed("set later write");
     drop(archive(&scene, &west));
@@ -268,13 +288,80 @@ fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
     drop(members);
     let members = [&peers[0], &peers[1]].map(start).map(ready);
     let _archiver = archive(&scene, &members[0]);
+    let standby = Standby::start(&scene, "west", "west");
     until("the hand-over is refused for the missing member", || {
         let outcome = members[0].run(["hand-over", "--to", "west"]);
         assert_ne!(outcome.code, Some(0));
         outcome.errors.contains("has not reported its version").then_some(())
     });
+    drop(standby);
     force(&scene);
     members.iter().for_each(is_sealed);
+}
+
+#[test]
+fn a_store_that_returns_without_the_member_of_its_archiver_is_sealed() {
+    let scene = Scene::new(None);
+    let peers = [(); 3].map(|()| free_address().to_string());
+    let addresses = [(); 3].map(|()| free_address());
+    let start = |number: usize| {
+        let group = format!("--replication-members {} --replication-self {}", peers.join(","), peers[number]);
+        spawn(&mut scene.command(&format!("kvs-server --addr {} --data-dir east-{number} {group}", addresses[number])))
+    };
+    let read = |addr: &SocketAddr| scene.run(&format!("kvs-client --addr {addr} count"));
+    let members = [0, 1, 2].map(start);
+    until("all members serve", || addresses.iter().all(|addr| read(addr).code == Some(0)).then_some(()));
+    let archiver = scene.start_archiver(addresses[0], "--interval 50ms");
+    scene.wait_until_archived();
+    drop((archiver, members));
+    force(&scene);
+    drop(archive(&scene, &scene.member("west")));
+
+    let _members = [1, 2].map(start);
+    let _archiver = scene.start_archiver(addresses[0], "--interval 50ms");
+    until("east is sealed", || read(&addresses[1]).errors.contains("READONLY").then_some(()));
+}
+
+#[test]
+fn a_standby_replaces_a_store_that_has_started_empty() {
+    let scene = Scene::new(None);
+    let lost = scene.named_member("lost", "east/orders");
+    lost.succeed("set order kept");
+    let expected = content(&lost);
+    let archiver = archive(&scene, &lost);
+    let standby = Standby::start(&scene, "west", "west --store west/orders --from-store east/orders");
+    standby.reaches(0);
+    drop((archiver, lost));
+    let empty = scene.named_member("empty", "east/orders");
+    let _archiver = archive(&scene, &empty);
+    standby.complains("keeps the former data");
+    empty.run(["hand-over", "--to", "west", "--wait", "300ms"]).assert_fails_naming(6, &["nothing was changed"]);
+
+    let line = format!("kvs-client hand-over --to west --force TARGET --timeline {}", timeline_to_force(&scene));
+    scene.succeed(&line);
+    standby.finishes();
+    is_sealed(&empty);
+    let west = scene.named_member("west", "west/orders");
+    assert_eq!(content(&west), expected);
+    drop(archive(&scene, &west));
+    scene.succeed(&line);
+    assert_eq!(scene.restored("latest"), expected);
+}
+
+#[test]
+fn the_directory_of_a_standby_outlasts_its_archive_and_starts_no_empty_store() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    east.succeed("set order kept");
+    drop(archive(&scene, &east));
+    Standby::start(&scene, "west", "west").reaches(0);
+    fs::remove_dir_all(scene.path("target")).unwrap();
+    Standby::start(&scene, "west", "west").complains("there is no archive");
+
+    let mut server = spawn(&mut scene.command("kvs-server --addr 127.0.0.1:0 --data-dir west"));
+    assert!(!until("the server refuses the directory", || server.0.try_wait().unwrap()).success());
+    scene.copy("west/.restoring", "rescued");
+    scene.member("rescued").run(["get", "order"]).assert_prints("kept\n");
 }
 
 fn force_and_return(scene: &Scene) {
@@ -290,9 +377,10 @@ fn force_and_return(scene: &Scene) {
     assert!(plan.code == Some(2) && plan.text().contains("would lose all writes since"), "{}", plan.errors);
     let timeline = plan.errors.split_whitespace().next_back().unwrap();
     let force = format!("kvs-client hand-over --force TARGET --timeline {timeline}");
+    let standbys = ["west", "north"].map(|name| (name, Standby::start(scene, name, name)));
     let [winner, _] = race(scene, &force);
-    Standby::start(scene, winner, "west").finishes();
-    let west = scene.member("west");
+    standbys.into_iter().find(|(name, _)| *name == winner).unwrap().1.finishes();
+    let west = scene.member(winner);
     assert_eq!(content(&west), expected);
     drop(archive(scene, &west));
     scene.succeed(&format!("{force} --to {winner}"));
@@ -345,13 +433,15 @@ fn a_standby_never_starts_without_the_last_object() {
     drop(standby);
     let server = scene.member("east");
     let _archiver = archive(&scene, &server);
-    ["set last write", "hand-over --to west"].iter().for_each(|line| drop(server.succeed(line)));
+    server.succeed("set last write");
+    seal(&server, "west");
+    server.succeed("hand-over --to west");
     let last = scene.objects().pop().unwrap();
     fs::rename(&last, scene.path("aside")).unwrap();
     let standby = Standby::start(&scene, "west", "west");
     standby.complains("lacks the last entries");
     // Even root can't write a file in the place of a directory.
-    let probe = last.ancestors().nth(3).unwrap().join("STANDBY");
+    let probe = last.ancestors().nth(3).unwrap().join("STANDBY.west");
     fs::create_dir(&probe).unwrap();
     fs::write(&last, "damage").unwrap();
     standby.complains("cannot write");

@@ -76,6 +76,7 @@ fn an_archive_that_another_store_owns_or_writes_is_refused() {
             restore.is_finished().then_some(())
         });
     });
+    super::hand_over::seal(&server, "west");
     server.succeed("hand-over --to west");
     scene.assert_ambiguous(STORE, "handed over to west");
 }

@@ -93,8 +93,11 @@ impl Catalogue {
 
     /// The name of the store that was handed over at an entry.
     fn giver(&self, (group, index): (u64, u64)) -> Option<&str> {
-        let mut of_group = self.timelines.values().filter(|timeline| timeline.id.group == group);
-        of_group.find(|timeline| timeline.hand_over().is_some_and(|it| it.index == index))?.store()
+        let gives = |timeline: &&Timeline| match timeline.end.and_then(|end| end.former) {
+            Some(former) => former.group == group,
+            None => timeline.id.group == group && timeline.hand_over().is_some_and(|it| it.index == index),
+        };
+        self.timelines.values().find(gives)?.store()
     }
 
     /// The history of a shard.

@@ -132,7 +132,7 @@ impl Directory {
         self.location.join("OUTCOME")
     }
 
-    /// The object with which a standby tests its right to write.
+    /// The object with which a standby of 0.6.0 tests its right to write.
     #[must_use]
     pub fn standby(&self) -> Location {
         self.location.join("STANDBY")
@@ -211,7 +211,7 @@ impl Directory {
 }
 
 /// Lists a directory that may be missing.
-fn list(directory: &Location) -> io::Result<Vec<Entry>> {
+pub(super) fn list(directory: &Location) -> io::Result<Vec<Entry>> {
     directory.list().or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) })
 }
 

@@ -53,10 +53,20 @@ impl LogWriter {
 pub fn read_log<E>(
     directory: &Directory,
     (base, since, lead_ms): (u64, u64, u64),
-    mut apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
+    apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
 ) -> io::Result<Result<(), E>> {
-    let invalid = |cause: String| io::Error::new(ErrorKind::InvalidData, cause);
-    let missing = |after: u64| invalid(format!("the object with entry {} is missing", after + 1));
+    match read_available(directory, (base, since, lead_ms), apply)? {
+        Ok(Some(last)) => Err(missing(last)),
+        ended => Ok(ended.map(drop)),
+    }
+}
+
+/// Like [`read_log`], but the log may end before `apply` returns `false`. It then returns the index of the last entry.
+pub fn read_available<E>(
+    directory: &Directory,
+    (base, since, lead_ms): (u64, u64, u64),
+    mut apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
+) -> io::Result<Result<Option<u64>, E>> {
     let (mut after, mut checksum, mut sound_until, mut text) = (base, None, None, Vec::new());
     for hour in directory.hours(since)? {
         let mut listed = Directory::objects(&hour)?;
@@ -83,13 +93,21 @@ pub fn read_log<E>(
                 }
                 match apply(new) {
                     Ok(true) => checksum = entries.last().map(|entry| crc32c::crc32c(entry)),
-                    ended => return Ok(ended.map(drop)),
+                    ended => return Ok(ended.map(|_| None)),
                 }
                 (after, sound_until) = (name.last, Some(name.at.saturating_sub(lead_ms + 1)));
             }
         }
     }
-    Err(missing(after))
+    Ok(Ok(Some(after)))
+}
+
+fn invalid(cause: String) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause)
+}
+
+fn missing(after: u64) -> io::Error {
+    invalid(format!("the object with entry {} is missing", after + 1))
 }
 
 /// The CRC-32C of an archived entry; `None` if its object is missing or damaged.

@@ -79,13 +79,16 @@ pub struct End {
     /// With `to`, whether the timeline includes the seal of its store, and so all writes. A forced hand-over may not.
     #[serde(default, rename = "sealed", skip_serializing_if = "std::ops::Not::not")]
     pub is_sealed: bool,
+    /// With `to`, the earlier timeline whose data the standby continues, because this one has started with other data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former: Option<TimelineId>,
 }
 
 impl End {
     /// Hands a store over after a run of its log.
     #[must_use]
     pub const fn after(run: ObjectName, to: Successor) -> Self {
-        Self { index: run.last, successor: None, to: Some(to), at: run.at, is_sealed: false }
+        Self { index: run.last, successor: None, to: Some(to), at: run.at, is_sealed: false, former: None }
     }
 
     /// `None` if the timeline has only lost its path.

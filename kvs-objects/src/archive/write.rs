@@ -102,7 +102,7 @@ impl Directory {
 }
 
 /// Writes a record, unless the object exists. Returns the record that the object has.
-fn write_once<T: Serialize + DeserializeOwned>(object: &Location, record: &T) -> io::Result<T> {
+pub(super) fn write_once<T: Serialize + DeserializeOwned>(object: &Location, record: &T) -> io::Result<T> {
     // Some services ignore the condition of a write.
     if let Some(earlier) = read_json::<T>(object)? {
         return Ok(earlier);

@@ -7,13 +7,18 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 use kvs_protocol::archive::Progress;
-use kvs_protocol::channels::{FORFEIT_NOTE, PROGRESS_NOTE, STOPPING_NOTE};
+use kvs_protocol::channels::{FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, STOPPING_NOTE};
+use kvs_protocol::hand_over::Probe;
 
 use crate::base::lock::Lock as _;
 use crate::storage::proposal::Message;
 
 /// How long the note of a stopping member holds, in milliseconds. The member repeats it much more often.
 const STOPPING_MS: u64 = 2_000;
+/// How long the note of a probe holds, in milliseconds. Its client repeats it much more often.
+const PROBE_MS: u64 = 3_000;
+/// The maximum number of probes at the same time.
+const MAX_PROBES: usize = 8;
 
 /// The last notes that this process has applied.
 #[derive(Default)]
@@ -22,6 +27,8 @@ pub(crate) struct Notes {
     is_forfeited: AtomicBool,
     /// The address of each member that has announced its shutdown, and the time of its last note.
     stopping: Mutex<BTreeMap<String, u64>>,
+    /// Each probe and the time of its last note, oldest first.
+    probes: Mutex<Vec<(Probe, u64)>>,
 }
 
 impl Notes {
@@ -35,8 +42,27 @@ impl Notes {
                     self.stopping.locked().insert(address, at);
                 }
             }
+            PROBE_NOTE => {
+                if let Ok(probe) = serde_json::from_slice(payload) {
+                    self.record_probe(probe, at);
+                }
+            }
             _ => {}
         }
+    }
+
+    fn record_probe(&self, probe: Probe, at: u64) {
+        let mut probes = self.probes.locked();
+        probes.retain(|(known, _)| *known != probe);
+        if probes.len() == MAX_PROBES {
+            probes.remove(0);
+        }
+        probes.push((probe, at));
+    }
+
+    /// The probes that clients wait for. `now` is the time of the group.
+    pub(crate) fn probes(&self, now: u64) -> Vec<Probe> {
+        self.probes.locked().iter().filter(|(_, at)| now < at + PROBE_MS).map(|(probe, _)| *probe).collect()
     }
 
     /// The last report of the archiver; `None` for a store without an archive.

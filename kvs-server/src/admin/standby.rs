@@ -1,8 +1,10 @@
-//! Serves the admin port of a standby, which has only `/status`.
+//! Serves the admin port of a standby, which has only `/status`. With the query `room=no` or `room=yes`, the operator
+//! says whether the cluster would admit the other members.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -10,12 +12,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use kvs_protocol::hand_over::Following;
 use kvs_protocol::status::Status;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 
 use super::{Admin, response};
+use crate::data_dir::standby_status::StandbyStatus;
 use crate::error::ServerError;
 use crate::limits::{ADMIN_DEADLINE, ADMIN_HEAD_BYTES, MAX_ADMIN_CONNECTIONS};
 use crate::socket::address_in_pod;
@@ -28,7 +29,7 @@ impl Admin {
     pub(crate) fn of_standby(
         addr: SocketAddr,
         store: Option<&str>,
-        progress: watch::Receiver<Following>,
+        standby: Arc<StandbyStatus>,
     ) -> Result<Self, ServerError> {
         let status = Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -37,27 +38,30 @@ impl Admin {
             read_only: Some(false),
             ..Status::default()
         };
-        Self::start_with(address_in_pod(addr, store), |listener| serve(listener, status, progress))
+        Self::start_with(address_in_pod(addr, store), |listener| serve(listener, status, standby))
     }
 }
 
-async fn serve(listener: TcpListener, status: Status, progress: watch::Receiver<Following>) {
+async fn serve(listener: TcpListener, status: Status, standby: Arc<StandbyStatus>) {
     let mut clients = VecDeque::new();
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_RETRY).await;
             continue;
         };
-        let status = Status { standby: Some(progress.borrow().clone()), ..status.clone() };
-        clients.push_back(tokio::spawn(respond(stream, status)));
+        let status = Status { standby: Some(standby.progress.borrow().clone()), ..status.clone() };
+        clients.push_back(tokio::spawn(respond(stream, status, Arc::clone(&standby))));
         if clients.len() > MAX_ADMIN_CONNECTIONS {
             clients.pop_front().inspect(|oldest| oldest.abort());
         }
     }
 }
 
-async fn respond(stream: TcpStream, status: Status) {
+async fn respond(stream: TcpStream, status: Status, standby: Arc<StandbyStatus>) {
     let service = service_fn(|request: Request<Incoming>| {
+        if let Some(room) = request.uri().query().and_then(|query| query.strip_prefix("room=")) {
+            standby.set_room(room != "no");
+        }
         std::future::ready(Ok::<_, Infallible>(match request.uri().path() {
             "/status" => response(StatusCode::OK, "application/json", format!("{}\n", serde_json::json!(status))),
             _ => response(StatusCode::NOT_FOUND, "text/plain", "a standby has only /status\n"),

@@ -4,6 +4,7 @@
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use kvs_engine::backup::Restored;
@@ -18,7 +19,6 @@ use kvs_protocol::hand_over::Successor;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde::Serialize;
 use serde_json::json;
-use tokio::sync::watch;
 
 use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, succeed, to_json};
@@ -28,6 +28,7 @@ use crate::data_dir::in_place::{self, InPlace};
 use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
 use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
+use crate::data_dir::standby_status::StandbyStatus;
 use crate::data_dir::{DataDir, absent, own_archive};
 use crate::error::ServerError;
 
@@ -278,9 +279,9 @@ impl Restore {
         let from_store = self.wanted_store();
         let shard = self.shard;
         let source = Source::of_flags(self.until, newest);
-        let progress = watch::Sender::default();
-        let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, progress.subscribe())).transpose()?;
-        let standby = self.standby.map(|name| (name, &progress));
+        let status = Arc::new(StandbyStatus::default());
+        let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, Arc::clone(&status))).transpose()?;
+        let standby = self.standby.map(|name| (name, &*status));
         let database = self.select.as_ref().map(|selection| selection.database);
         let request = RestoreRequest { from: &from, source, database, standby, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {

@@ -59,10 +59,13 @@ impl Choice {
         store: Wanted<'_>,
         shard: Option<u32>,
     ) -> Result<Self, ServerError> {
-        let catalogue = list_archive(target)?.of_store(store).map_err(|cause| {
-            ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
-        })?;
+        let catalogue = list_store(target, store)?;
         let point = catalogue.resolve_for(database, until, &Zone::local()).map_err(|cause| refused(target, cause))?;
+        Self::of_point(target, point, shard)
+    }
+
+    /// The part of `shard` in a point of an archive.
+    pub(super) fn of_point(target: &Location, point: Point, shard: Option<u32>) -> Result<Self, ServerError> {
         let shards = point.shards();
         if shard.is_none() && !shards.is_empty() {
             return Err(Source::needs_shard(target, &shards));
@@ -81,6 +84,13 @@ impl Choice {
 
 pub(super) fn list_archive(target: &Location) -> Result<Catalogue, ServerError> {
     Catalogue::read(target).map_err(failed("cannot read the archive in", &target.shown()))
+}
+
+/// The timelines of one store.
+pub(super) fn list_store(target: &Location, store: Wanted<'_>) -> Result<Catalogue, ServerError> {
+    list_archive(target)?.of_store(store).map_err(|cause| {
+        ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
+    })
 }
 
 /// The point that `until` names among the timelines of one store.

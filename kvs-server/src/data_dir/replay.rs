@@ -89,7 +89,8 @@ impl Log {
         Ok(replay)
     }
 
-    /// Applies the remaining entries, which are not older than `since`. Calls `applied` after each object.
+    /// Applies the remaining entries, which are not older than `since`. Calls `applied` after each object. If the last
+    /// entry of the part is `u64::MAX`, applies all entries that the archive has.
     pub(super) fn advance(
         &self,
         replay: &mut kvs_raft::Replay,
@@ -108,7 +109,12 @@ impl Log {
             Ok::<_, kvs_engine::Error>(replay.last().index < last)
         };
         if first < last {
-            let read = kvs_objects::archive::read_log(directory, (first, since, lead_ms), apply);
+            let start = (first, since, lead_ms);
+            let read = if last == u64::MAX {
+                kvs_objects::archive::read_available(directory, start, apply).map(|applied| applied.map(drop))
+            } else {
+                kvs_objects::archive::read_log(directory, start, apply)
+            };
             read.map_err(|error| match error.kind() {
                 std::io::ErrorKind::InvalidData => self.damaged(error.to_string()),
                 _ => ServerError::io(format!("cannot read {}", directory.location), error),

@@ -23,6 +23,9 @@
 //! | that file is renamed to `restored.json`       | that directory; the next run moves its files              |
 //! | some files are moved into `DATA`              | a log that does not open; the next run moves the rest     |
 //! | the manifest is moved                         | `DATA`; the next run moves the note                       |
+//!
+//! A standby always uses `DATA/.restoring`, so that no server starts empty in `DATA`. Its files may be the last copy of
+//! the store, so only the standby deletes them, when it has found a new base.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -36,17 +39,17 @@ use kvs_objects::backups::LIST_NAME;
 use kvs_objects::origin::{Wanted, whole_store};
 use kvs_objects::{Location, Source};
 use kvs_protocol::backup_record::to_hex;
-use kvs_protocol::hand_over::{Following, Successor};
+use kvs_protocol::hand_over::Successor;
 use kvs_protocol::names::EngineName;
 use kvs_protocol::termination::NEEDED_VOLUME;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 use super::choice::{self, Choice};
 use super::identity::{IDENTITY_NAME, Identity};
 use super::replay::Replayed;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
-use super::{checksums, download};
+use super::standby_status::StandbyStatus;
+use super::{DataDir, checksums, download};
 use crate::digest::digest;
 use crate::error::ServerError;
 
@@ -91,7 +94,7 @@ pub(crate) struct RestoreRequest<'a> {
     /// The only database whose flushes count for `before-flush`.
     pub(crate) database: Option<u8>,
     /// Follows the archive in `from` until it is handed over to this name, and publishes the progress.
-    pub(crate) standby: Option<(Successor, &'a watch::Sender<Following>)>,
+    pub(crate) standby: Option<(Successor, &'a StandbyStatus)>,
     /// Unless `from` is one backup, the store whose backup is wanted. By default it is `store`.
     pub(crate) from_store: Option<&'a str>,
     /// The data directory.
@@ -137,6 +140,9 @@ impl RestoreRequest<'_> {
         if is_of_this_backup(note(self.to)?) {
             return Ok(None);
         }
+        if self.standby.is_some() && !self.to.is_dir() {
+            create_for_standby(self.to)?;
+        }
         let target_exists = self.to.is_dir();
         let sibling = with_suffix(self.to, ".restoring");
         let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
@@ -163,18 +169,24 @@ impl RestoreRequest<'_> {
         };
         // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
-        clear(&scratch)?;
-        if target_exists {
+        let keeps_copy = self.standby.is_some();
+        if !keeps_copy {
+            clear(&scratch)?;
+        }
+        if target_exists && !scratch.exists() {
             // If an earlier run found no data directory, it may have left `DATA.restoring` behind. That directory can
             // be as large as the backup. Removing it is best effort.
             let _ = clear(&sibling);
             // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
+            sync_directory(self.to).map_err(failed("cannot create", &scratch))?;
         }
         let (totals, replayed) = self.fill(&mut choice, &scratch, id).map_err(|error| {
             let error = with_needed_volume(error, &choice, &scratch);
             // Best effort: no server opens the scratch directory, and the next run replaces it.
-            let _ = clear(&scratch);
+            if !keeps_copy {
+                let _ = clear(&scratch);
+            }
             error
         })?;
         if target_exists {
@@ -204,9 +216,9 @@ impl RestoreRequest<'_> {
         let failed = failed("cannot write into", scratch);
         let (restored, replayed) = match (&choice.part, &choice.log) {
             #[cfg(feature = "replication")]
-            _ if let Some((name, progress)) = self.standby => {
+            _ if let Some((name, status)) = self.standby => {
                 let follower =
-                    super::standby::Follower { name, target: self.from, store: self.wanted(), scratch, progress };
+                    super::standby::Follower { name, target: self.from, store: self.wanted(), scratch, status };
                 let (chosen, totals) = follower.run()?;
                 *choice = chosen;
                 (Some(totals), None)
@@ -301,6 +313,29 @@ impl RestoreRequest<'_> {
         }
         fs::remove_dir(scratch).and_then(|()| sync_directory(self.to)).map_err(failed)
     }
+}
+
+/// Creates the data directory of a standby. A standby of 0.6.0 has its copy beside that directory.
+fn create_for_standby(directory: &Path) -> Result<(), ServerError> {
+    let failed = failed("cannot create", directory);
+    let sibling = with_suffix(directory, ".restoring");
+    let _lock = if sibling.join(LOCK_NAME).exists() { Some(lock_directory(&sibling)?) } else { None };
+    fs::create_dir_all(directory).and_then(|()| sync_parent(directory)).map_err(&failed)?;
+    if_exists(fs::rename(&sibling, directory.join(SCRATCH_NAME))).map(drop).map_err(failed)
+}
+
+/// Refuses to create an empty store in a directory that a standby or another restore is filling.
+pub(crate) fn refuse_unfinished(directory: &DataDir) -> Result<(), ServerError> {
+    let scratch = directory.path.join(SCRATCH_NAME);
+    if !scratch.exists() || directory.is_member() || directory.holds_data()? {
+        return Ok(());
+    }
+    Err(ServerError::Configuration(format!(
+        "{} belongs to a standby or a restore that has not finished; run that `kvs-server restore` until it exits with \
+         0. To start empty instead, delete {}",
+        directory.path.display(),
+        scratch.display()
+    )))
 }
 
 /// Whether a restore was interrupted while it moved its files into a directory.

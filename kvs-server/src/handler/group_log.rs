@@ -9,7 +9,7 @@ use kvs_engine::dynamic::Store;
 use kvs_engine::storage::Storage;
 use kvs_engine::{Completion, Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
-use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROGRESS_NOTE, SEAL_REQUEST, STOPPING_NOTE};
+use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, SEAL_REQUEST, STOPPING_NOTE};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
@@ -81,7 +81,11 @@ impl GroupLog {
     }
 
     /// Writes the files of the response. Returns the index of the last applied entry.
-    fn send(&self, LogRequest { after, progress, seal }: &LogRequest, target: &dyn Storage) -> kvs_engine::Result<u64> {
+    fn send(&self, request: &LogRequest, target: &dyn Storage) -> kvs_engine::Result<u64> {
+        let LogRequest { after, progress, seal, probe } = request;
+        if let Some(probe) = probe {
+            self.note(PROBE_NOTE, probe)?;
+        }
         seal.iter().try_for_each(|to| self.note(SEAL_REQUEST, to).map(drop))?;
         progress.iter().try_for_each(|progress| self.note_if_possible(PROGRESS_NOTE, progress))?;
         let failed = |error| Error::io("sending the Raft log", error);

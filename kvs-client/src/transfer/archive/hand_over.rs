@@ -2,15 +2,18 @@
 //! the timeline. A forced one ends the timeline, and the archiver seals the store if it ever returns.
 //!
 //! Invariants:
+//! * Nothing is sealed or ended before the named standby has responded to a probe.
 //! * The first seal and the first `END` hold, so the command can be repeated, also by two users at once.
 //! * A forced hand-over names its timeline, so a repetition can't end the timeline of the successor.
+
+mod probe;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kvs_objects::Location;
 use kvs_objects::archive::time::{self, Zone};
-use kvs_objects::archive::{Catalogue, Directory, End, Outcome, TimelineId, Until};
+use kvs_objects::archive::{Catalogue, Directory, End, Outcome, Timeline, TimelineId, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::archive::{LogRequest, Page};
@@ -22,6 +25,7 @@ use serde_json::json;
 
 use super::page;
 use crate::arguments::HandOverFlags;
+use crate::cluster::NOT_CONFIRMED;
 use crate::connection::session::Session;
 use crate::connection::shards::status;
 use crate::error::{Error, cannot_read, cannot_write};
@@ -31,6 +35,7 @@ use crate::transfer::backup::job::write_termination_log;
 /// How often the command asks whether the archive has ended.
 const POLL: Duration = Duration::from_millis(250);
 const HAS_SHARDS: &str = "a store with shards can't be handed over; nothing was changed";
+const OUTDATED: &str = "another timeline has begun; nothing was changed, so begin again";
 const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version, or has not reported its \
                           version; start and upgrade all members";
 
@@ -50,16 +55,22 @@ pub(crate) async fn planned(
     session: &mut Session,
     to: Successor,
     limit: Duration,
+    yes: bool,
     output: Output,
 ) -> Result<(), Error> {
     if status(session).await?.is_some_and(|shards| shards.count > 1 || shards.map.is_some()) {
         return Err(Error::Usage(HAS_SHARDS.to_owned()));
     }
-    let (began, mut page) = (Instant::now(), head(session).await?);
+    let mut page = head(session).await?;
     if page.seal.is_none() {
-        check_archive(session, &page)?;
+        // Released scripts pass no --yes. The question comes first, so that the standby's response is fresh.
+        if !yes && output.can_ask() {
+            confirm(session, &page, to, output)?;
+        }
+        probe::through_store(session, to, limit).await?;
         page = seal(session, to).await?;
     }
+    let began = Instant::now();
     loop {
         let Some(seal) = page.seal else { return Err(Error::Data("the store was restored meanwhile".to_owned())) };
         let progress = page.progress.clone().unwrap_or_default();
@@ -105,14 +116,15 @@ async fn head(session: &mut Session) -> Result<Page, Error> {
     page::fetch(session, LogRequest::default(), |_| ()).await
 }
 
-/// A store that is sealed without a working archive would be down in both clusters.
-fn check_archive(session: &Session, page: &Page) -> Result<(), Error> {
-    let fault = match &page.progress {
-        Some(progress) => progress.fault(page.head_at.saturating_sub(page.lead_ms)).or(progress.problem.clone()),
-        None => Some("it has no archiver, or runs an older version".to_owned()),
-    };
-    let causes = fault.map(|fault| format!("{fault}; a hand-over needs a working archive, so nothing was changed"));
-    causes.map_or(Ok(()), |causes| Err(Error::NotReady { place: session.place(), causes }))
+/// Prints the plan, and fails unless the user agrees.
+fn confirm(session: &Session, page: &Page, to: Successor, output: Output) -> Result<(), Error> {
+    print_info(&format!(
+        "If the standby {to} responds, {} stops serving its {} keys for good. {to} then gets the last writes and \
+         starts. No acknowledged write is lost, but clients get errors until they connect to {to}.",
+        session.target_name(),
+        page.keys
+    ));
+    if output.confirms("Hand over?", &json!({"to": to}))? { Ok(()) } else { Err(Error::Reported(NOT_CONFIRMED)) }
 }
 
 fn refuse_other(HandOver { to: other, .. }: HandOver, to: Successor) -> Result<(), String> {
@@ -137,43 +149,90 @@ pub(crate) fn forced(target: &Path, flags: &HandOverFlags, output: Output) -> Re
     Ok(())
 }
 
+/// The timelines of a forced hand-over. They differ only if the store has started empty or with other data.
+struct Timelines {
+    /// The standby continues this one.
+    data: Timeline,
+    /// This one gets the `END`, which seals its store.
+    last: Timeline,
+}
+
+impl Timelines {
+    fn find(target: &Location, flags: &HandOverFlags) -> Result<Self, Error> {
+        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
+        let catalogue = Catalogue::read(target).map_err(|error| cannot_read(target.shown(), &error))?;
+        let catalogue = catalogue.of_store(wanted).map_err(|cause| refusal(target, &cause))?;
+        let timeline_at = |until| {
+            let point = catalogue.resolve(until, &Zone::local()).map_err(|(_, cause)| cause)?;
+            Ok::<_, String>(&catalogue.timelines[&point.parts[0].timeline])
+        };
+        let former = catalogue.former_data().and_then(|at| timeline_at(Until::LatestBy(at)).ok());
+        if let Some(data) = flags.timeline.and_then(|id| catalogue.timelines.get(&id)) {
+            let gives_data =
+                |it: &&Timeline| it.end.is_some_and(|end| end.to.is_some() && end.former.unwrap_or(it.id) == data.id);
+            let ended = catalogue.timelines.values().find(gives_data);
+            let running = catalogue.history(0).last().filter(|_| former.is_some_and(|former| former.id == data.id));
+            if let Some(last) = ended.or(running) {
+                return Ok(Self { data: data.clone(), last: last.clone() });
+            }
+        }
+        let data = timeline_at(Until::Latest).map_err(|cause| match former {
+            Some(Timeline { id, .. }) => {
+                let advice =
+                    "the standby has the former data; to continue with it, and lose all writes since that start";
+                refusal(
+                    target,
+                    &format!("the store has started empty or with other data, and {advice}, add --timeline {id}"),
+                )
+            }
+            None => refusal(target, &cause),
+        })?;
+        if flags.timeline.is_some_and(|id| id != data.id) {
+            return Err(refusal(target, OUTDATED));
+        }
+        Ok(Self { data: data.clone(), last: data.clone() })
+    }
+
+    /// The `END` of the last timeline.
+    fn end(&self, to: Successor) -> End {
+        let former = Some(self.data.id).filter(|id| *id != self.last.id);
+        let end = self.last.runs.last().map_or_else(End::default, |run| End::after(*run, to));
+        End { to: Some(to), former, ..end }
+    }
+}
+
+fn refusal(target: &Location, cause: &str) -> Error {
+    Error::NotRestorable(Refusal::TimeNotArchived, format!("cannot hand over the archive in {target}: {cause}"))
+}
+
 impl Cut {
     fn make(target: &Path, flags: &HandOverFlags) -> Result<Self, Error> {
         let target = Location::parse(target)?;
-        let refused = |cause| {
-            Error::NotRestorable(Refusal::TimeNotArchived, format!("cannot hand over the archive in {target}: {cause}"))
-        };
-        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
-        let catalogue = Catalogue::read(&target).map_err(|error| cannot_read(target.shown(), &error))?;
-        let catalogue = catalogue.of_store(wanted).map_err(refused)?;
-        let named = flags.timeline.and_then(|id| catalogue.timelines.get(&id)).filter(|it| it.hand_over().is_some());
-        let newest = || {
-            let point = catalogue.resolve(Until::Latest, &Zone::local()).map_err(|(_, cause)| refused(cause))?;
-            Ok::<_, Error>(&catalogue.timelines[&point.parts[0].timeline])
-        };
-        let timeline = named.map_or_else(newest, Ok)?;
-        if timeline.slots_at(u64::MAX).is_some_and(|slots| *slots != Slots::all()) {
+        let Timelines { data, last } = Timelines::find(&target, flags)?;
+        if data.slots_at(u64::MAX).is_some_and(|slots| *slots != Slots::all()) {
             return Err(Error::Usage(HAS_SHARDS.to_owned()));
         }
-        let directory = Directory::new(&target, timeline.id);
+        let directory = Directory::new(&target, last.id);
         if directory.read_outcome().map_err(|error| cannot_read(target.shown(), &error))? == Some(Outcome::Cancelled) {
             let cause = "a restore has cancelled its hand-over; if that store is lost, restore latest into a new store";
-            return Err(refused(cause.to_owned()));
+            return Err(refusal(&target, cause));
         }
-        let outdated = || refused("another timeline has begun; nothing was changed, so begin again".to_owned());
-        let end = match flags.timeline.zip(timeline.runs.last()) {
-            Some((id, _)) if id != timeline.id => return Err(outdated()),
-            Some((_, run)) => {
-                let end = directory.finish(End::after(*run, flags.to));
-                Some(end.map_err(|error| cannot_write(target.shown(), &error))?)
+        let mut end = last.end;
+        if end.is_none() && flags.timeline.is_some() {
+            probe::through_archive(&Directory::new(&target, data.id), &directory, flags.to, flags.wait)?;
+            // The archive may have grown meanwhile.
+            let current = Timelines::find(&target, flags)?;
+            if current.last.id != last.id {
+                return Err(refusal(&target, OUTDATED));
             }
-            None => timeline.end,
-        };
-        if let Some(end) = end {
-            refuse_other(end.hand_over().ok_or_else(outdated)?, flags.to).map_err(refused)?;
+            end = Some(directory.finish(current.end(flags.to)).map_err(|error| cannot_write(target.shown(), &error))?);
         }
-        let at_ms = end.map_or(timeline.last_time(), |end| timeline.wall_time(end.index, end.at));
-        Ok(Self { timeline: timeline.id, at_ms, is_done: end.is_some() })
+        let Some(end) = end else { return Ok(Self { timeline: data.id, at_ms: data.last_time(), is_done: false }) };
+        let hand_over = end.hand_over().filter(|_| end.former.unwrap_or(last.id) == data.id);
+        let hand_over = hand_over.ok_or_else(|| refusal(&target, OUTDATED))?;
+        refuse_other(hand_over, flags.to).map_err(|cause| refusal(&target, &cause))?;
+        let at_ms = if end.former.is_some() { data.last_time() } else { data.wall_time(end.index, end.at) };
+        Ok(Self { timeline: data.id, at_ms, is_done: true })
     }
 
     /// What the standby gets, and what is lost.

@@ -32,6 +32,6 @@ pub(super) fn of(catalogue: &Catalogue, running: Option<Vec<&Timeline>>, problem
         problem: problem.or(halt.map(str::to_owned)),
         is_halted: halt.is_some(),
         former_data_ms: own.former_data(),
-        handed_over: None,
+        ..Progress::default()
     })
 }

@@ -93,8 +93,10 @@ fn delete_whole(directory: &Directory) -> Result<(), Error> {
     for entry in directory.location.list().unwrap_or_default().iter().filter(|entry| entry.file.is_none()) {
         delete(&directory.location.join(&entry.name), std::iter::empty())?;
     }
-    let records = [directory.standby(), directory.outcome(), directory.end(), directory.begin()];
-    delete(&directory.location, records.iter().map(Location::name))
+    let last = [directory.outcome(), directory.end(), directory.begin()].map(|record| record.name());
+    let records = directory.records().map_err(|error| cannot_read(directory.location.shown(), &error))?;
+    let others = records.names().iter().filter(|name| !last.contains(name)).cloned();
+    delete(&directory.location, others.chain(last.clone()))
 }
 
 /// Deletes the bases before the one with the entries up to `from`, and the log that only they need. Returns whether

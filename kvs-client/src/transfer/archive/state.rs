@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use kvs_objects::Location;
 use kvs_objects::archive::{Catalogue, Directory, End, Item, LogWriter, Timeline, TimelineId};
 use kvs_protocol::archive::{Page, Progress};
+use kvs_protocol::hand_over::{Probe, ProbeReport};
 use tokio::sync::Semaphore;
 
 use super::progress;
@@ -107,6 +108,12 @@ impl State {
         self.write(id, |directory| directory.put(&item).map(|()| vec![item]))
     }
 
+    /// Passes a probe on to its standby, and looks for the response.
+    pub(super) fn send_probe(&self, id: TimelineId, probe: Probe) -> Result<ProbeReport, Error> {
+        let directory = self.directory(id);
+        directory.send_probe(probe).map_err(|error| cannot_write(directory.location.shown(), &error))
+    }
+
     /// Ends a timeline, unless it has ended.
     pub(super) fn finish(&self, id: TimelineId, end: End) -> Result<(), Error> {
         self.write(id, |directory| Ok(vec![Item::End(directory.finish(end)?)]))
@@ -162,11 +169,12 @@ impl State {
         ids.into_iter().filter_map(|id| self.writable(id)).collect()
     }
 
-    /// A named address, and the members of its group. If that address has not responded yet, the last base has them.
+    /// A named address, and the members of its group. If that address has not responded yet, the newest base that
+    /// names it has them. After a forced hand-over, that base is not in the last timeline.
     pub(super) fn addresses(&self, name: &str) -> Vec<String> {
         let known = self.known();
-        let mut recorded =
-            known.catalogue.histories().filter_map(|history| Some(&history.last()?.last_base()?.addresses));
+        let timelines = known.catalogue.histories().flat_map(|history| history.0.into_iter().rev());
+        let mut recorded = timelines.filter_map(|timeline| Some(&timeline.last_base()?.addresses));
         let found = known.addresses.get(name).or_else(|| recorded.find(|all| all.iter().any(|one| one == name)));
         found.cloned().unwrap_or_default()
     }

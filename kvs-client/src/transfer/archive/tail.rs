@@ -3,6 +3,7 @@
 //! Invariants:
 //! * The position moves only when the target has confirmed an object, or when no member has the next entry.
 //! * A page is written only if it follows the same entry as the archive has, and if its timeline has not ended.
+//! * A probe is written only after the changes before it.
 //! * The log of a sealed store ends only when the archive can restore its seal.
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use kvs_objects::archive::{End, LogWriter, Timeline};
 use kvs_protocol::Verb;
 use kvs_protocol::archive::{LogRequest, Page, Progress};
-use kvs_protocol::hand_over::HandOver;
+use kvs_protocol::hand_over::{HandOver, ProbeReport};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::base::{self, Bases};
@@ -30,6 +31,8 @@ use crate::output::print_info;
 const MAX_PURGED_ANSWERS: u32 = 20;
 /// The pause after a failure of a server, and while the first base is made.
 const RETRY: Duration = Duration::from_secs(1);
+/// The pause while a hand-over waits for its standby.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct Tail {
     state: Arc<State>,
@@ -45,6 +48,8 @@ pub(super) struct Tail {
     purged_answers: u32,
     /// When the last base was requested, and whether it is still being made.
     base: Option<(Instant, oneshot::Receiver<()>)>,
+    /// The probes of the last step, for the next report.
+    probes: Vec<ProbeReport>,
 }
 
 impl Tail {
@@ -60,6 +65,7 @@ impl Tail {
             written_at: Instant::now(),
             purged_answers: 0,
             base: None,
+            probes: Vec::new(),
         }
     }
 
@@ -136,8 +142,9 @@ impl Tail {
         let (state, position) = (Arc::clone(&self.state), self.position.unwrap_or_default());
         let (_turn, began) = (state.pages.acquire().await, Instant::now());
         let mut object = LogWriter::new(position.id, position.index + 1);
-        let request =
-            LogRequest { after: self.position.map(|it| it.entry()), progress: self.progress(position), seal: None };
+        let progress = self.progress(position);
+        self.probes.clear();
+        let request = LogRequest { after: self.position.map(|it| it.entry()), progress, ..LogRequest::default() };
         let page = page::fetch(&mut self.members.session, request, |bytes| object.write(bytes)).await?;
         if self.position.is_none() {
             state.set_running(self.shard, None);
@@ -181,11 +188,18 @@ impl Tail {
             let end = End { is_sealed: true, ..End::after(run, seal.to) };
             return state.finish(position.id, end).map(|()| Duration::ZERO);
         }
+        if !is_behind {
+            for probe in &page.probes {
+                self.probes.push(state.send_probe(position.id, *probe)?);
+            }
+        }
         self.request_base_if_due(position, &page);
         // The range begins with the first object after a base, so that object should not wait.
         let awaits_base = self.base.as_ref().is_some_and(|(asked, _)| asked.elapsed() < state.interval);
         Ok(if is_behind {
             Duration::ZERO
+        } else if !page.probes.is_empty() {
+            PROBE_INTERVAL.min(state.interval)
         } else if awaits_base {
             RETRY.min(state.interval)
         } else {
@@ -196,7 +210,8 @@ impl Tail {
     /// The report for the members. That of a store which was handed over must not reach its replacement.
     fn progress(&self, position: Position) -> Option<Progress> {
         let progress = self.state.progress(position.index).filter(|_| self.claim.handed_over.is_none())?;
-        Some(Progress { former_data_ms: self.claim.former_data_ms().or(progress.former_data_ms), ..progress })
+        let former_data_ms = self.claim.former_data_ms().or(progress.former_data_ms);
+        Some(Progress { former_data_ms, probes: self.probes.clone(), ..progress })
     }
 
     /// Seals a store whose timeline was handed over, and tells it so. Its members need not keep their log any longer.
