@@ -1,5 +1,6 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
-//! clients of a member that has lost its group. Also measures the queues, and deletes the data that a restore has replaced.
+//! clients of a member that has lost its group or is sealed. Also measures the queues, and deletes the data that a
+//! restore has replaced.
 
 mod queues;
 mod removals;
@@ -50,15 +51,16 @@ async fn delete_replaced(shared: &Shared, store: Weak<dyn Store>, data_dir: Path
 }
 
 /// Ends the waits that no change would ever reach. Also closes the connections of Redis clients, whose libraries would
-/// retry on them for ever instead of reaching a ready member through the Service.
+/// retry on them for ever instead of reaching a ready member through the Service, or the successor of a sealed store.
 async fn watch_group(shared: &Shared) {
     let (waiting, server, mut cut_off_checks) = (shared.handler.waiting(), shared.handler.server_info(), 0);
     loop {
         tokio::time::sleep(INTERVAL).await;
-        if waiting.figures().clients() > 0 && server.has_lost_group() {
+        let is_sealed = server.is_sealed();
+        if waiting.figures().clients() > 0 && (is_sealed || server.has_lost_group()) {
             waiting.interrupt();
         }
-        cut_off_checks = if server.is_cut_off() { cut_off_checks + 1 } else { 0 };
+        cut_off_checks = if is_sealed || server.is_cut_off() { cut_off_checks + 1 } else { 0 };
         // The interrupted waits have one interval to queue their last try, which gets an error.
         if cut_off_checks % CHECKS_PER_DISMISSAL == 2 {
             shared.connections.dismiss();

@@ -364,6 +364,24 @@ fn the_directory_of_a_standby_outlasts_its_archive_and_starts_no_empty_store() {
     scene.member("rescued").run(["get", "order"]).assert_prints("kept\n");
 }
 
+#[test]
+fn a_sealed_store_ends_waits_closes_connections_and_is_not_ready() {
+    let scene = Scene::new(None);
+    let peer = free_address().to_string();
+    let admin = free_address();
+    let flags = ["--replication-members", &peer, "--replication-self", &peer, "--admin-addr", &admin.to_string()];
+    let server = ready(Server::start_with(&scene.path("east"), &flags));
+    let mut worker = Client::connect(server.addr);
+    let mut idle = Client::connect(server.addr);
+    let waiting = thread::spawn(move || worker.try_ask(&["BRPOP", "jobs", "0"]));
+    let clients = || server.run(["redis", "INFO", "clients"]);
+    until("the worker waits", || clients().text().contains("blocked_clients:1").then_some(()));
+    seal(&server, "west");
+    assert!(waiting.join().unwrap().is_none_or(|reply| is_error(&reply, "READONLY ")));
+    until("the connection is closed", || idle.try_ask(&["PING"]).is_none().then_some(()));
+    assert_eq!(try_http_get(admin, "/readyz").unwrap().1, "handed over to west\n");
+}
+
 fn force_and_return(scene: &Scene) {
     let peer = free_address().to_string();
     let start = || member(scene, "east", (&peer, &peer), "");

@@ -78,8 +78,15 @@ impl AdminState {
             return Some(state.into_str().to_owned());
         }
         // A member is not ready while it is catching up, is leaving its group, or has no leader.
-        let replication = self.open.get()?.opened.replication.as_ref()?;
-        replication().status.not_ready
+        let opened = &self.open.get()?.opened;
+        let status = opened.replication.as_ref()?().status;
+        // The pod of a sealed KvsStore stays ready. Its Service leads to no other store, and its archiver, its backups
+        // and the cancellation of the hand-over need that Service.
+        let is_of_operator = opened.identity.as_ref().is_some_and(|identity| identity.store.is_some());
+        match status.sealed_for {
+            Some(to) if !is_of_operator => Some(format!("handed over to {to}")),
+            _ => status.not_ready,
+        }
     }
 
     /// The response to `/status`. The store's name and ids are null until the store is open.

@@ -90,6 +90,11 @@ impl ServerInfo {
         (self.replication)().is_some_and(|status| status.not_ready.is_some() && status.leader.is_none())
     }
 
+    /// Whether the store was handed over, and so serves no key.
+    pub(crate) fn is_sealed(&self) -> bool {
+        (self.replication)().is_some_and(|status| status.sealed_for.is_some())
+    }
+
     pub(super) fn server_section(&self) -> Value {
         let Labels { engine, pool, sync } = self.metrics.labels;
         let mut server = json!({
