@@ -23,6 +23,7 @@ mod members_secret;
 pub mod observe;
 mod part;
 pub mod pod_overrides;
+mod quota;
 pub mod restarts;
 pub mod restore;
 mod restore_if_empty;
@@ -140,7 +141,7 @@ impl StoreReconciler {
             parts.push(tokens::reconcile(observer, store, &valid, &observed, evidence.is_whole).await?);
             parts.push(in_place::reconcile(observer, store, restore, has_pods).await?);
         }
-        let (part, followed_until) = Box::pin(hand_over::reconcile(store, &valid, &observed, &evidence)).await;
+        let (part, followed_until) = Box::pin(hand_over::reconcile(cluster, store, &valid, &observed, &evidence)).await;
         parts.push(part);
         if !valid.is_paused() {
             let mut events = change_events(&observed, &outcome);

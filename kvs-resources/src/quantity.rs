@@ -43,6 +43,13 @@ impl Amount {
         u64::try_from(self.nanos.div_ceil(NANOS)).unwrap_or(u64::MAX)
     }
 
+    /// The value in billionths of a unit.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn billionths(self) -> u128 {
+        self.nanos
+    }
+
     fn parse_exactly(text: &str) -> Option<Self> {
         let text = text.strip_prefix('+').unwrap_or(text);
         let number_bytes = text.find(|c: char| !(c.is_ascii_digit() || c == '.')).unwrap_or(text.len());

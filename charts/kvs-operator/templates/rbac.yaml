@@ -72,6 +72,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch]
+  # Listed to check that the other members of a standby would be admitted.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   # Listed to quote why a pod does not start.
   - apiGroups: [""]
     resources: [events]

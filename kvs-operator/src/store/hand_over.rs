@@ -1,5 +1,5 @@
 //! Describes both ends of a hand-over: a standby, in the condition `Following`, and a store that was sealed. The operator
-//! takes no part in the hand-over itself.
+//! only tells a standby whether its other members would be admitted, and takes no other part in the hand-over.
 //!
 //! Invariant: `Following` holds only if the standby has just responded, with a recent entry and without a problem.
 
@@ -11,11 +11,13 @@ use super::evidence::Evidence;
 use super::member_poller::poll_standby;
 use super::observe::Observed;
 use super::part::{Part, RETRY};
+use super::quota;
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
 use crate::diagnosis::explain;
 use crate::problem::{Effect, Problem};
+use crate::runtime::cluster::Cluster;
 use crate::runtime::condition::ConditionValue;
 
 /// How long a standby that has followed may fail before it is degraded. A restore of the running store interrupts the
@@ -31,6 +33,7 @@ pub(super) fn standby_name<'a>(store: &'a ValidStore, observed: &Observed) -> Op
 
 /// Also returns `status.followedUntil`.
 pub(super) async fn reconcile(
+    cluster: &Cluster,
     store: &KvsStore,
     valid: &ValidStore,
     observed: &Observed,
@@ -39,15 +42,17 @@ pub(super) async fn reconcile(
     let Some(name) = standby_name(valid, observed).filter(|_| valid.is_running()) else {
         return (Part { fault: sealed(evidence), ..Part::default() }, None);
     };
+    let shortage = quota::check(cluster, valid, observed).await;
     let report = match observed.pods.first() {
-        Some(pod) => poll_standby(store, pod).await,
+        Some(pod) => poll_standby(store, pod, shortage.is_none()).await,
         None => None,
     };
     let applied = report.as_ref().and_then(|report| Timestamp::from_second((report.at_ms? / 1000).cast_signed()).ok());
     let until = applied.or_else(|| store.status.as_ref()?.followed_until.as_ref()?.parse().ok());
     // The condition Degraded reports these causes by itself.
     let of_pod = || explain(observed.pods.first()?, None).filter(|problem| problem.effect != Effect::Waits);
-    let (value, fault) = match (observed.source.problem().cloned().or_else(of_pod), problem(report, until)) {
+    let own = shortage.or_else(|| problem(report, until));
+    let (value, fault) = match (observed.source.problem().cloned().or_else(of_pod), own) {
         (Some(cause), _) => (ConditionValue::because_of(&cause), None),
         (None, Some(own)) => (ConditionValue::because_of(&own), Some(own).filter(|own| is_fault(store, own))),
         (None, None) => {

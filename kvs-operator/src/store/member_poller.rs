@@ -40,6 +40,8 @@ use crate::crd::{KvsStore, MemberRole};
 use crate::diagnosis::{has_started, is_ready};
 use crate::runtime::cluster::Cluster;
 
+/// The path of a member's status.
+const STATUS: &str = "/status";
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
 /// The interval between checks of the Secret that the members of a store share.
@@ -342,7 +344,7 @@ impl MemberPoller {
     async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<Status> {
         let response = tokio::time::timeout(
             RESPONSE_LIMIT + 2 * member.round_trip,
-            status(member.address, &member.store_name, member.round_trip),
+            status(member.address, STATUS, &member.store_name, member.round_trip),
         )
         .await;
         let error = match response {
@@ -368,19 +370,20 @@ impl MemberPoller {
     }
 }
 
-/// Polls the init container of a standby; `None` if it does not respond.
-pub(super) async fn poll_standby(store: &KvsStore, pod: &Pod) -> Option<Following> {
-    poll_once(store, pod).await?.standby
+/// Polls the init container of a standby; `None` if it does not respond. Also tells it whether its other members would
+/// be admitted. Otherwise it responds to no hand-over.
+pub(super) async fn poll_standby(store: &KvsStore, pod: &Pod, has_room: bool) -> Option<Following> {
+    poll_once(store, pod, if has_room { "/status?room=yes" } else { "/status?room=no" }).await?.standby
 }
 
 /// Polls a member whose pod is being deleted; `None` if it does not respond.
 pub(super) async fn poll_stopping(store: &KvsStore, pod: &Pod) -> Option<Replication> {
-    poll_once(store, pod).await?.replication
+    poll_once(store, pod, STATUS).await?.replication
 }
 
-async fn poll_once(store: &KvsStore, pod: &Pod) -> Option<Status> {
+async fn poll_once(store: &KvsStore, pod: &Pod, path: &str) -> Option<Status> {
     let name = store.name_on_volumes();
-    tokio::time::timeout(RESPONSE_LIMIT, status(address(pod)?, &name, RESPONSE_LIMIT)).await.ok()?.ok()
+    tokio::time::timeout(RESPONSE_LIMIT, status(address(pod)?, path, &name, RESPONSE_LIMIT)).await.ok()?.ok()
 }
 
 /// Whether a pod is ready, or is a running member of a group.
@@ -395,12 +398,12 @@ fn address(pod: &Pod) -> Option<SocketAddr> {
 }
 
 /// Fetches `/status` from the server at `address`. Fails if the server reports a store other than `store`.
-async fn status(address: SocketAddr, store: &str, round_trip: Duration) -> Result<Status, Failed> {
+async fn status(address: SocketAddr, path: &str, store: &str, round_trip: Duration) -> Result<Status, Failed> {
     let stream = tokio::time::timeout(CONNECT_LIMIT + round_trip, TcpStream::connect(address)).await??;
     let mut client = hyper::client::conn::http1::Builder::new();
     client.max_buf_size(RESPONSE_LIMIT_BYTES);
     let (mut sender, connection) = client.handshake(TokioIo::new(stream)).await?;
-    let request = Request::get("/status")
+    let request = Request::get(path)
         .header(header::HOST, address.to_string())
         .header(header::CONNECTION, "close")
         .body(Empty::<Bytes>::new())?;
@@ -448,7 +451,7 @@ mod tests {
             let _ = stream.write_all(response.as_bytes()).await;
             String::from_utf8(head).unwrap()
         });
-        let result = status(address, "shop/orders", Duration::ZERO).await;
+        let result = status(address, STATUS, "shop/orders", Duration::ZERO).await;
         let result = result.map(|status| status.read_only.unwrap()).map_err(|error| error.to_string());
         let head = served.await.unwrap();
         assert!(head.starts_with("GET /status HTTP/1.1\r\n"), "{head}");
