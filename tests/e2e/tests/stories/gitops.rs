@@ -105,9 +105,12 @@ async fn stop_and_move(store: &Store, user: &User) -> TestResult {
     assert!(drill.contains(&format!("has {} keys", keys.trim())), "the store has {keys} keys; {drill}");
 
     wait_for(store, "Archiving").await?;
-    user.run("hand-over orders --to nowhere").await?;
+    let refusal = user.command("hand-over orders --to nowhere --wait 5").fail().await?.stderr;
+    assert!(refusal.contains("nothing was changed"), "{refusal}");
+    store.set("order/2", "accepted").await?;
     user.run("restore orders --in-place --until latest --yes").await?;
-    assert_eq!(condition(&store.read().await?, "Archiving")["status"], "True");
+    wait_for(store, "Archiving").await?;
+    assert_eq!(store.get("order/2").await?, "accepted");
     Ok(())
 }
 

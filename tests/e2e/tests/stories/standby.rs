@@ -9,8 +9,10 @@ use kvs_e2e::page::{Page, Step};
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::terminal::Terminal;
-use kvs_e2e::{Failure, NotYet, until};
+use kvs_e2e::{Failure, NotYet, forward, until};
+use kvs_protocol::config::CLIENT_PORT;
 use serde_json::json;
+use tokio::io::AsyncWriteExt as _;
 
 use crate::access::wait_for_reason;
 use crate::doctor::plugin;
@@ -22,9 +24,10 @@ const MOVE: &str = "Move to another cluster";
 /// The time limit for a step that copies the store.
 const COPY_LIMIT: Duration = Duration::from_secs(480);
 
-/// East, west, east, west, under load.
+/// East, west, east, west, under load. At first, west has room for only one pod.
 pub(super) async fn there_and_back(namespace: Namespace) -> TestResult {
     let mut sites = Sites::new(&namespace, 3, 256).await?;
+    sites.refuses_without_room().await?;
     sites.hand_over().await?;
     for _ in 0..2 {
         wait_until_archiving(&sites.to).await?;
@@ -50,8 +53,8 @@ pub(super) async fn large_store(namespace: Namespace) -> TestResult {
     sites.to.namespace.delete().await
 }
 
-/// A mistyped hand-over is cancelled, and the standby loses its keys. Then east is lost, and returns after two users
-/// have forced a hand-over. It can then be backed up, but not restored.
+/// A hand-over whose standby has failed is cancelled, and the standby loses its keys. Then east is lost, and returns
+/// after two users have forced a hand-over. It can then be backed up, but not restored.
 pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     let sites = Sites::new(&namespace, 1, 256).await?;
     let Sites { from: east, to: west, .. } = &sites;
@@ -62,7 +65,8 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
         assert!(apply.fail().await?.stderr.contains(words));
     }
     east.set("order", "kept").await?;
-    hand_over(east, &["--to=wset"]).succeed().await?;
+    seal_without_standby(east).await?;
+    hand_over(east, &["--to=failed"]).succeed().await?;
     sites.run("Cancel a hand-over").await?;
 
     let revoked = r#"{"stringData": {"AWS_ACCESS_KEY_ID": "revoked"}}"#;
@@ -78,6 +82,8 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     assert!(printed.contains("west is at most") && printed.contains("next: nothing"), "{printed}");
     assert!(hand_over(west, &["--to=west"]).fail().await?.stderr.contains("is a standby"));
     assert!(hand_over(east, &["--to=west", "--force", "--yes"]).fail().await?.stderr.contains("is not the standby"));
+    assert!(hand_over(east, &["--to=wset", "--wait=5"]).fail().await?.stderr.contains("nothing was changed"));
+    east.set("order", "kept").await?;
 
     plugin(east, "hibernate", &["orders"]).succeed().await?;
     assert!(hand_over(west, &["--to=west", "--force"]).fail().await?.stderr.contains("would lose all writes since"));
@@ -93,6 +99,13 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     assert!(refusal.contains("so both would accept writes"), "{refusal}");
     wait_until_sealed(east).await?;
     west.namespace.delete().await
+}
+
+/// Leaves a store like a hand-over whose standby has failed right after its response.
+async fn seal_without_standby(store: &Store) -> TestResult {
+    let mut stream = forward::open(&store.pods(), &store.pod_name(), CLIENT_PORT).await?;
+    stream.write_all(b"{\"log\":{\"seal\":\"failed\"}}\n").await.map_err(Failure::io("sealing the store"))?;
+    wait_until_degraded(store, "HandedOver").await.map(drop)
 }
 
 /// Resumes a store, and prints how long its server and its archiver have run until the seal.
@@ -174,6 +187,23 @@ impl Sites {
             .replace("--context west", &format!("--namespace {}", self.to.namespace.name))
             .replace("--to west", &format!("--to {}", self.name));
         Terminal::open(&self.from).await?.command(&lines).limit(COPY_LIMIT).succeed().await
+    }
+
+    /// Creates the standby under a quota for one pod, tries a hand-over, and deletes the quota.
+    async fn refuses_without_room(&self) -> TestResult {
+        let west = &self.to.namespace;
+        west.kubectl(["create", "quota", "team", "--hard=pods=1"]).succeed().await?;
+        west.apply(self.manifest()?).await?;
+        wait_for_reason(&self.to, "Following", "QuotaTooSmall").await?;
+        // The operator has told the standby when it has its report.
+        until("the standby reports", COPY_LIMIT, async || {
+            let status = self.to.read().await?.data["status"].take();
+            if status["followedUntil"].is_string() { Ok(()) } else { Err(NotYet(status.to_string())) }
+        })
+        .await?;
+        let refusal = plugin(&self.from, "hand-over", &["orders", "--to=west", "--wait=15"]).fail().await?.stderr;
+        assert!(refusal.contains("nothing was changed"), "{refusal}");
+        west.kubectl(["delete", "quota", "team"]).succeed().await.map(drop)
     }
 
     /// Creates the standby, and hands over while an application writes to both stores.
