@@ -299,13 +299,9 @@ fn setup_for_dry_runs(response: (&'static str, u16, Value)) -> Setup {
     setup.cluster.state().store.as_mut().unwrap()["spec"] = json!({"archive": archive(), "image": "server"});
     let paths =
         ["/jobs?&dryRun=All", "/pods?&dryRun=All", "/persistentvolumeclaims?&dryRun=All", "/kvsstores?&dryRun=All"];
-    let others = paths.into_iter().filter(|path| *path != response.0);
-    setup.cluster.state().objects.extend(
-        others.map(|path| {
-            (path, 201, json!({"metadata": {"name": "trial"}, "spec": {"containers": [], "template": {}}}))
-        }),
-    );
-    setup.cluster.state().objects.push(response);
+    let admitted = json!({"metadata": {"name": "trial"}, "spec": {"containers": [], "template": {}}});
+    let responses = [response].into_iter().chain(paths.map(|path| (path, 201, admitted.clone())));
+    setup.cluster.state().objects.splice(0..0, responses);
     setup
 }
 

@@ -42,17 +42,8 @@ impl Choice {
 
     /// The part of `shard` in the state of a store at a time.
     #[cfg(feature = "replication")]
+    /// With a `database`, the flushes of the others don't count.
     pub(super) fn of_archive(
-        target: &Location,
-        until: Until,
-        store: Wanted<'_>,
-        shard: Option<u32>,
-    ) -> Result<Self, ServerError> {
-        Self::of_database(target, until, None, store, shard)
-    }
-
-    /// Like [`of_archive`](Self::of_archive). With a `database`, the flushes of the others don't count.
-    pub(super) fn of_database(
         target: &Location,
         until: Until,
         database: Option<u8>,

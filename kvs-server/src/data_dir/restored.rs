@@ -164,7 +164,7 @@ impl RestoreRequest<'_> {
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
         let mut choice = match self.source {
             _ if self.standby.is_some() => Choice::pending(backup),
-            Source::Point(until) => Choice::of_database(&backup, until, self.database, self.wanted(), self.shard)?,
+            Source::Point(until) => Choice::of_archive(&backup, until, self.database, self.wanted(), self.shard)?,
             Source::Backup | Source::Newest => Choice::of_backup(backup, self.sha256, self.shard)?,
         };
         // The lock prevents a server from creating an empty store in the data directory during the restore.
