@@ -19,11 +19,14 @@
 //! * The marks of an object of the log are written before it, and the mark of a base after it.
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
+#[doc(hidden)]
 pub mod backlog;
+#[doc(hidden)]
 pub mod bursts;
 mod catalogue;
 #[doc(hidden)]
 pub mod changes;
+#[doc(hidden)]
 pub mod hints;
 mod history;
 mod layout;

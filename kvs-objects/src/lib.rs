@@ -26,4 +26,5 @@ mod source;
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 pub use error::{Cause, InvalidLocation, ServiceError};
 pub use location::{Location, Object};
+#[doc(hidden)]
 pub use source::Source;

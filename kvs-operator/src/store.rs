@@ -21,6 +21,7 @@ pub mod member_poller;
 pub mod members;
 mod members_secret;
 pub mod observe;
+mod observed;
 mod part;
 pub mod pod_overrides;
 mod quota;

@@ -369,6 +369,13 @@ pub struct KvsStoreSpec {
 }
 
 impl KvsStoreSpec {
+    /// Whether `archive.restoreIfEmpty` decides how this store starts. A further shard gets a `bootstrap` instead.
+    #[doc(hidden)]
+    pub fn restores_if_empty(&self) -> bool {
+        let is_set = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true));
+        is_set && self.bootstrap.is_none() && self.shard_of.is_none()
+    }
+
     /// Whether the store has `shards`, or is one of the further shards of such a store.
     #[doc(hidden)]
     pub fn has_shards(&self) -> bool {

@@ -34,7 +34,7 @@ use crate::connection::stream::Stream;
 use crate::error::Error;
 
 pub(crate) use condition::Condition;
-pub(crate) use object::{BackupObject, ScheduleObject, StoreObject};
+pub(crate) use object::{BackupObject, ScheduleObject, StoreObject, json};
 use port::ForwardedPort;
 
 /// The `fieldManager` name that this program sends with its writes.
@@ -346,11 +346,6 @@ pub(crate) fn is_pod_ready(pod: &Value) -> bool {
 /// The name of an object.
 pub(crate) fn name_of(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
-}
-
-/// An object as plain JSON.
-pub(crate) fn json(object: impl Serialize) -> Value {
-    serde_json::to_value(object).expect("objects of an API server are JSON")
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! A verdict depends on reasons and fields. The words of a message choose at most the next command.
 
 mod admission;
+mod advice;
 mod archive;
 mod crd;
 mod members;
@@ -31,17 +32,15 @@ use super::shards::further;
 use super::{in_place, standby};
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, StoreObject};
-use crate::connection::store::secrets::NamedSecrets;
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
+use advice::{EDIT, create_certificate, create_token};
 
 /// The exit code if a problem was found and printed.
 const FOUND: u8 = 8;
 /// The time limit for each part at the second attempt. In an incident, the API server and the pods are often slow.
 const LONG_PART_LIMIT: Duration = Duration::from_secs(20);
-/// The command of kubectl that changes the spec of a store.
-const EDIT: &str = "edit kvsstore";
 
 /// Returns the problems of a store, with the root cause first.
 pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
@@ -218,27 +217,6 @@ fn after_corruption(store: &StoreObject, id: &StoreName) -> String {
         0 | 1 => format!("{} && {}", id.plugin("hibernate"), id.plugin("repair")),
         count if serving * 2 > count => id.plugin("status"),
         _ => id.plugin("logs"),
-    }
-}
-
-/// The command that creates the Secret with the token.
-fn create_token(store: &StoreObject, id: &StoreName) -> String {
-    match NamedSecrets::of(store).token {
-        Some((name, key)) => id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt")),
-        None => id.kubectl("get secrets"),
-    }
-}
-
-/// The command that creates the Secret with the certificate, or shows why cert-manager does not create it.
-fn create_certificate(store: &StoreObject, id: &StoreName) -> String {
-    let has_issuer = store.spec.tls.as_ref().is_some_and(|tls| tls.issuer_ref.is_some());
-    match NamedSecrets::of(store).certificate {
-        Some(_) if has_issuer => id.kubectl_on("describe certificate"),
-        // `create secret tls` has no option for the CA certificate, with which clients verify the server.
-        Some(name) => id.kubectl(&format!(
-            "create secret generic {name} --type=kubernetes.io/tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt"
-        )),
-        None => id.kubectl("get secrets"),
     }
 }
 

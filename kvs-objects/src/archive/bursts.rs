@@ -8,10 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
-use serde::{Deserialize, Serialize};
-
-use super::changes::{Event, Line, State};
-use super::time::Zone;
+use super::changes::{Burst, Event, Line};
 
 /// While the log is read, the bursts are joined down to this number whenever there are twice as many.
 const KEPT_BURSTS: usize = 4_096;
@@ -24,39 +21,6 @@ const MAX_KEY_BYTES: usize = 200;
 const MAX_BATCH_MS: u64 = 100;
 /// Lines of different shards that begin within this time are one line, in milliseconds.
 const SAME_START_MS: u64 = 1_000;
-
-/// Similar changes without a border between them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Burst {
-    /// `written`, `removed`, `expired` or `evicted`.
-    pub change: String,
-    /// The number of changes. A key may have several.
-    pub count: u64,
-    /// The time of the last one.
-    pub until_ms: u64,
-    /// The start that all their keys share. Keys have escapes for other bytes than printable ASCII.
-    pub prefix: String,
-    /// The key of the first change.
-    pub first_key: String,
-    /// The key of the last change.
-    pub last_key: String,
-    /// The first key after its write.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub first: Option<State>,
-}
-
-impl Burst {
-    pub(super) fn text(&self, at_ms: u64, zone: &Zone) -> String {
-        let Self { count, prefix, first_key, last_key, .. } = self;
-        let state = self.first.as_ref().map(|state| format!(" ({})", state.text(zone))).unwrap_or_default();
-        if *count == 1 {
-            return format!("{first_key}{state}");
-        }
-        let end = (self.until_ms > at_ms).then(|| format!(" until {}", zone.aligned(self.until_ms)));
-        format!("{count} times in {prefix}*{}, from {first_key}{state} to {last_key}", end.unwrap_or_default())
-    }
-}
 
 /// The word of a change, and for a write the type and whether it has an expiry.
 type Change = (&'static str, Option<(String, bool)>);

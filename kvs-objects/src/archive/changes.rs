@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::bursts::Burst;
 use super::records::Start;
 use super::time::Zone;
 
@@ -110,6 +109,39 @@ pub struct State {
     /// The start of a string, with escapes for other bytes than printable ASCII.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
+}
+
+/// Similar changes without a border between them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Burst {
+    /// `written`, `removed`, `expired` or `evicted`.
+    pub change: String,
+    /// The number of changes. A key may have several.
+    pub count: u64,
+    /// The time of the last one.
+    pub until_ms: u64,
+    /// The start that all their keys share. Keys have escapes for other bytes than printable ASCII.
+    pub prefix: String,
+    /// The key of the first change.
+    pub first_key: String,
+    /// The key of the last change.
+    pub last_key: String,
+    /// The first key after its write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first: Option<State>,
+}
+
+impl Burst {
+    fn text(&self, at_ms: u64, zone: &Zone) -> String {
+        let Self { count, prefix, first_key, last_key, .. } = self;
+        let state = self.first.as_ref().map(|state| format!(" ({})", state.text(zone))).unwrap_or_default();
+        if *count == 1 {
+            return format!("{first_key}{state}");
+        }
+        let end = (self.until_ms > at_ms).then(|| format!(" until {}", zone.aligned(self.until_ms)));
+        format!("{count} times in {prefix}*{}, from {first_key}{state} to {last_key}", end.unwrap_or_default())
+    }
 }
 
 /// Such as `1 key` or `2 keys`.

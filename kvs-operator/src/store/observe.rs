@@ -7,66 +7,22 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use tokio::sync::watch;
 
+pub use super::observed::{KnownKinds, Observed};
+
 use super::group::recorded_pods;
-use super::member_poller::{MemberPoller, Reports};
+use super::member_poller::MemberPoller;
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
 use super::validate::ValidStore;
-use super::{members_secret, restore_if_empty, restore_mark};
+use super::{restore_if_empty, restore_mark};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
 use crate::runtime::cluster::Cluster;
-
-/// Records which optional CRDs of other projects are installed in the cluster.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct KnownKinds {
-    /// Whether cert-manager's `Certificate` CRD is installed.
-    pub certificates: bool,
-    /// Whether the Prometheus operator's `PodMonitor` CRD is installed.
-    pub pod_monitors: bool,
-}
-
-/// The existing objects of a store.
-#[derive(Debug, Clone, Default)]
-pub struct Observed {
-    /// Its StatefulSet.
-    pub stateful_set: Option<StatefulSet>,
-    /// The pods of its members.
-    pub pods: Vec<Pod>,
-    /// The PVCs of its members.
-    pub claims: Vec<PersistentVolumeClaim>,
-    /// The reports of its members.
-    pub reports: Reports,
-    /// Whether its Secrets are usable.
-    pub secrets: Secrets,
-    /// The backup that the store is restored from.
-    pub source: BootstrapSource,
-    /// The optional CRDs that are installed in the cluster.
-    pub kinds: KnownKinds,
-}
-
-impl Observed {
-    /// The name of the Secret with which the members authenticate each other.
-    pub(super) fn members_secret(&self, store: &ValidStore) -> String {
-        members_secret::name(store, self.template(), &self.pods)
-    }
-
-    /// The pods that keep running after their StatefulSet was deleted.
-    pub(super) fn orphans(&self) -> impl Iterator<Item = &Pod> {
-        let is_left = |pod: &&Pod| pod.owner_references().is_empty() && pod.metadata.deletion_timestamp.is_none();
-        self.pods.iter().filter(|_| self.stateful_set.is_none()).filter(is_left)
-    }
-
-    /// The pod spec of the live StatefulSet.
-    pub(super) fn template(&self) -> Option<&PodSpec> {
-        self.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()
-    }
-}
 
 /// Reads the existing objects of a store.
 pub struct Observer {

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use kube::ResourceExt;
 
 use super::group::{member_list, recorded_pods};
-use super::observe::Observed;
+use super::observed::Observed;
 use super::restore::{BootstrapSource, restore_container, without_path};
 use super::restore_mark::{old_volume, own, stays};
 use crate::crd::{BackupTarget, KvsStore, Restored};

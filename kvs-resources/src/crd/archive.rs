@@ -4,7 +4,6 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::KvsStoreSpec;
 use super::backup::BackupTarget;
 
 /// The archive of a store.
@@ -24,13 +23,4 @@ pub struct Archive {
     /// empty, and otherwise waits and says why. spec.bootstrap takes precedence. Setting the field restarts no pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_if_empty: Option<bool>,
-}
-
-impl KvsStoreSpec {
-    /// Whether `archive.restoreIfEmpty` decides how this store starts. A further shard gets a `bootstrap` instead.
-    #[doc(hidden)]
-    pub fn restores_if_empty(&self) -> bool {
-        let is_set = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true));
-        is_set && self.bootstrap.is_none() && self.shard_of.is_none()
-    }
 }

@@ -40,9 +40,7 @@ impl Choice {
         Ok(Self { location: source.location, shards, part, point: None, log: None })
     }
 
-    /// The part of `shard` in the state of a store at a time.
-    #[cfg(feature = "replication")]
-    /// With a `database`, the flushes of the others don't count.
+    /// The part of `shard` in the state of a store at a time. With a `database`, the flushes of the others don't count.
     pub(super) fn of_archive(
         target: &Location,
         until: Until,

@@ -16,7 +16,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::condition::{Condition, ConditionName};
-use super::json;
 
 /// The largest valid `spec.replicas`.
 const MAX_MEMBERS: u64 = 5;
@@ -170,6 +169,11 @@ impl StoreObject {
         let labels = (!labels.is_empty()).then_some(labels);
         ObjectMeta { labels, annotations: common.annotations, ..ObjectMeta::default() }
     }
+}
+
+/// An object as plain JSON.
+pub(crate) fn json(object: impl Serialize) -> Value {
+    serde_json::to_value(object).expect("objects of an API server are JSON")
 }
 
 /// Reads a struct. A field that can't be read keeps its default; the names of such fields are returned too.

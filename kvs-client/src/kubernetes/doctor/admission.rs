@@ -21,6 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::advice::EDIT;
 use crate::cluster::{ClusterError, Permission, StoreName};
 use crate::connection::api_server::{Cluster, GROUP, StoreObject};
 use crate::kubernetes::finding::Finding;
@@ -59,7 +60,7 @@ pub(super) async fn find(
         try_scratch_store(cluster, store, &image),
         nodes::without_node(cluster, &listing_pod),
     );
-    let finding = |description, cause| Finding::new("RestoreRefused", description, cause, id.kubectl_on(super::EDIT));
+    let finding = |description, cause| Finding::new("RestoreRefused", description, cause, id.kubectl_on(EDIT));
     if let Some(cause) = placement {
         let description = "a restore could not start, because no node would run it; set spec.scheduling.tolerations";
         return Ok(Some(finding(description.to_owned(), cause)));

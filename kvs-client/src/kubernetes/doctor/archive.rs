@@ -4,6 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use kvs_resources::crd::ConditionType;
 use kvs_resources::{names, reasons};
 
+use super::advice::create_token;
 use crate::cluster::StoreName;
 use crate::connection::api_server::StoreObject;
 use crate::kubernetes::collect::Collected;
@@ -24,7 +25,7 @@ pub(super) fn find(store: &StoreObject, id: &StoreName) -> Option<Finding> {
         reasons::ARCHIVE_HALTED => id.plugin("backups"),
         // The condition Degraded has this reason too.
         reasons::HANDED_OVER => return None,
-        reasons::TOKEN_UNUSABLE => super::create_token(store, id),
+        reasons::TOKEN_UNUSABLE => create_token(store, id),
         // Only the events of the ReplicaSet show why a pod is refused.
         _ if archiving.message.starts_with(reasons::ARCHIVER_NOT_RUNNING) => {
             id.kubectl(&format!("describe replicasets,pods --selector {}", names::archiver_selector(&id.name)))
