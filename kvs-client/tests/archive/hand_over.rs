@@ -266,7 +266,7 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
     let east = scene.member("east");
     // With this interval, the archiver waits for 72 s.
     let archiver = scene.start_archiver(east.addr, "--interval 2s");
-    until("east waits", || progress(east.addr)?.problem.filter(|it| it.contains("takes over after")));
+    until("east waits", || progress(east.addr)?.problem.filter(|it| it.contains("was restored from this archive")));
     force(&scene);
     is_sealed(&east);
     east.run(["hand-over", "--to", "west"]).assert_fails_naming(7, &["was forced"]);
