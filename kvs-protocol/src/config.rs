@@ -196,10 +196,10 @@ pub struct CacheConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefixes: Option<MemberList>,
     /// The size of all data, cache or not, above which the cache is evicted.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_data_bytes: Option<u64>,
     /// Whether only keys with an expiry are evicted.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub only_expiring: Option<bool>,
 }
 

@@ -326,8 +326,8 @@ mod tests {
     use crate::CommandLine;
     use crate::settings::Settings;
 
-    #[test]
-    fn fields_match_the_configuration_file_and_the_flags() {
+    /// A configuration that has every setting.
+    fn full_config() -> ServerConfig {
         let full = ServerConfig {
             admin_addr: Some(([127, 0, 0, 1], 1).into()),
             engine: Some(Default::default()),
@@ -366,7 +366,23 @@ mod tests {
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };
-        let full = Settings::from_config(full).unwrap().to_config();
+        Settings::from_config(full).unwrap().to_config()
+    }
+
+    #[test]
+    fn every_setting_may_be_in_quotes() {
+        let values = flat(&full_config());
+        for field in FIELDS {
+            let quoted = format!("'{}'", values[field.path].trim_matches('\''));
+            let text = field.path.rsplit('.').fold(quoted, |value, name| format!("{{{name}: {value}}}"));
+            let config = ServerConfig::from_yaml(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
+            assert_eq!(flat(&config)[field.path], values[field.path], "{text}");
+        }
+    }
+
+    #[test]
+    fn fields_match_the_configuration_file_and_the_flags() {
+        let full = full_config();
         let settings_in_file = full.to_yaml().lines().filter(|line| line.contains(": ")).count();
         assert_eq!((flat(&full).len(), settings_in_file), (FIELDS.len(), FIELDS.len()), "{}", full.to_yaml());
 
