@@ -13,8 +13,8 @@ use crate::draft::Draft;
 use crate::row::{FINISH, READ, REMOVE, Row, WRITE, row};
 use crate::value::{Blocked, Failure, OK, Result, Value};
 
-/// With `~`, a stream is trimmed once it has this many entries too many, or a tenth if that is less. Most appends then
-/// leave the oldest pages alone.
+/// With `~`, a stream is trimmed once it has this many entries too many, or if no entry stays. Redis removes whole
+/// nodes of this size, and consumers rely on that margin.
 const APPROXIMATE_EXCESS: u64 = 100;
 
 #[rustfmt::skip]
@@ -162,7 +162,7 @@ impl Options {
             Some(Trim::ToLength(length)) => stream.len().saturating_sub(length),
             Some(Trim::BelowId(id)) => stream.count_below(id, false)?,
         };
-        if self.is_approximate && excess < APPROXIMATE_EXCESS.min((stream.len() - excess) / 10) {
+        if self.is_approximate && excess < APPROXIMATE_EXCESS.min(stream.len()) {
             return Ok(0);
         }
         let removed = excess.min(self.limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX));
