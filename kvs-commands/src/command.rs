@@ -90,7 +90,9 @@ impl Command {
         let has = |option: &[u8]| (3..self.ends.len()).any(|position| self.word(position).eq_ignore_ascii_case(option));
         match self.row.label {
             Label::Set if self.row.arity < 0 && has(b"get") => const { table::named("getset") },
-            Label::Set if self.row.arity < 0 && (has(b"nx") || has(b"xx")) => const { table::named("setnx") },
+            Label::Set if self.row.arity < 0 && (has(b"nx") || has(b"xx") || has(b"ifeq") || has(b"ifne")) => {
+                const { table::named("setnx") }
+            }
             Label::Ping if self.row.control == Some(Control::Hello) && self.ends.len() > 4 => {
                 const { table::named("auth") }
             }

@@ -4,8 +4,10 @@
 use kvs_engine::ChangedKey;
 use kvs_engine::database::stored_key;
 
+use crate::args::lower;
 use crate::channels::notifications::FLUSHED;
 use crate::draft::Draft;
+use crate::named_keys;
 use crate::row::Row;
 use crate::value::{Result, Value};
 
@@ -36,6 +38,7 @@ impl Done<'_> {
         }
         // A command with two keys reports its source first, except that a list gets its element first.
         self.changed.sort_by_key(|it| (it.key == *first) == (event == "lmove"));
+        let sets_expiry = self.sets_expiry();
         for ChangedKey { key, existed, exists } in &self.changed {
             let is_first = *key == *first;
             let events: &[&str] = match event {
@@ -52,7 +55,7 @@ impl Done<'_> {
             events.iter().try_for_each(|event| draft.notify(class, event, key))?;
             if *existed && !exists && !matches!(event, "rename" | "move" | FLUSHED) {
                 draft.notify(b'g', "del", key)?;
-            } else if *exists && self.sets_expiry() {
+            } else if *exists && sets_expiry {
                 draft.notify(b'g', "expire", key)?;
             }
         }
@@ -81,7 +84,22 @@ impl Done<'_> {
     }
 
     fn sets_expiry(&self) -> bool {
-        self.row.name.ends_with("setex") || self.row.name == "set" && self.has_option(3, &["ex", "px", "exat", "pxat"])
+        let first_option = match self.row.name {
+            "setex" | "psetex" => return true,
+            "set" => 3,
+            "msetex" => 2 + 2 * named_keys::find(self.row, self.words).map_or(0, |keys| keys.len()),
+            _ => return false,
+        };
+        let mut options = self.words[first_option..].iter();
+        while let Some(option) = options.next() {
+            match &lower(option)[..] {
+                "ex" | "px" | "exat" | "pxat" => return true,
+                // The compared value may look like an option.
+                "ifeq" | "ifne" => _ = options.next(),
+                _ => {}
+            }
+        }
+        false
     }
 
     fn has_option(&self, first: usize, names: &[&str]) -> bool {

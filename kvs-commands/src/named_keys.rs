@@ -9,6 +9,8 @@ use crate::row::Row;
 pub(crate) enum Movable {
     /// The word at this position is the number of keys that follow it.
     Counted(usize),
+    /// Like `Counted`, with a value after each key.
+    CountedPairs(usize),
     /// The first half of the words after `STREAMS`, which is at this position or later.
     Streams(usize),
     /// The word after `STORE` or `STOREDIST`, which is at this position or later.
@@ -21,6 +23,7 @@ impl Movable {
             "lmpop" | "zmpop" | "sintercard" | "zunion" | "zinter" | "zdiff" | "zintercard" => Self::Counted(1),
             "blmpop" | "bzmpop" | "zunionstore" | "zinterstore" | "zdiffstore" => Self::Counted(2),
             "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" => Self::Counted(2),
+            "msetex" => Self::CountedPairs(1),
             "xread" => Self::Streams(1),
             "xreadgroup" => Self::Streams(4),
             "sort" => Self::Store(2),
@@ -30,14 +33,22 @@ impl Movable {
         })
     }
 
-    /// The keys; `None` if the words are invalid.
+    /// The distance from one key to the next.
+    pub(crate) const fn step(self) -> usize {
+        if matches!(self, Self::CountedPairs(_)) { 2 } else { 1 }
+    }
+
+    /// The keys, and the values between them; `None` if the words are invalid.
     fn find<'w, 'a>(self, words: &'w [&'a [u8]]) -> Option<&'w [&'a [u8]]> {
         let after = |first: usize, keyword: &[u8]| {
             let words = words.get(first..)?;
             Some(&words[words.iter().position(|word| word.eq_ignore_ascii_case(keyword))? + 1..])
         };
         match self {
-            Self::Counted(at) => words.get(at + 1..)?.get(..integer(words[at]).ok()?.try_into().ok()?),
+            Self::Counted(at) | Self::CountedPairs(at) => {
+                let count = usize::try_from(integer(words.get(at)?).ok()?).ok()?;
+                words[at + 1..].get(..count.checked_mul(self.step())?)
+            }
             Self::Streams(first) => after(first, b"streams").map(|rest| &rest[..rest.len() / 2]),
             Self::Store(first) => {
                 after(first, b"store").or_else(|| after(first, b"storedist")).map_or(Some(&[]), |rest| rest.get(..1))
@@ -57,8 +68,11 @@ pub(crate) fn fixed(row: &Row) -> Keys {
 
 /// All keys that the words of a command name; `None` if they are invalid.
 pub(crate) fn find<'a>(row: &Row, words: &[&'a [u8]]) -> Option<Vec<&'a [u8]>> {
-    let movable = Movable::of(row).map_or(Some(&[][..]), |movable| movable.find(words))?;
-    Some(fixed(row).positions(words.len()).map(|position| words[position]).chain(movable.iter().copied()).collect())
+    let mut keys: Vec<_> = fixed(row).positions(words.len()).map(|position| words[position]).collect();
+    if let Some(movable) = Movable::of(row) {
+        keys.extend(movable.find(words)?.iter().step_by(movable.step()));
+    }
+    Some(keys)
 }
 
 /// The words that must have one slot: the keys of a command, and the patterns from which `SORT` makes keys.

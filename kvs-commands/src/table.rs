@@ -27,6 +27,7 @@ mod places;
 mod range;
 pub(crate) mod scripts;
 mod server;
+mod set_options;
 mod sets;
 mod sort;
 mod sorted_set_algebra;

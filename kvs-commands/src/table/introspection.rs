@@ -125,9 +125,9 @@ fn fixed_spec(Keys { first, last, step, .. }: Keys) -> Spec {
 fn movable_spec(movable: Movable) -> Spec {
     let keyword = |word, first| step("keyword", [("keyword", Value::bytes(word)), ("startfrom", Value::count(first))]);
     match movable {
-        Movable::Counted(at) => {
-            let fields = [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)];
-            (from_index(at), step("keynum", fields.map(|(name, number)| (name, Value::Integer(number)))))
+        Movable::Counted(at) | Movable::CountedPairs(at) => {
+            let fields = [("keynumidx", 0), ("firstkey", 1), ("keystep", movable.step())];
+            (from_index(at), step("keynum", fields.map(|(name, number)| (name, Value::count(number)))))
         }
         Movable::Streams(first) => (keyword("STREAMS", first), range(-1, 1, 2)),
         Movable::Store(first) => (keyword("STORE", first), range(0, 1, 0)),

@@ -4,11 +4,12 @@ use kvs_engine::{Action, Held, Kind};
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 
 use super::range::{REDIS_MAX_STRING_BYTES, clamped};
+use super::set_options::{Condition, SetOptions, time_option};
 use super::time::{MILLISECONDS, SECONDS, Unit};
-use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY};
+use crate::args::{ALL_KEYS, Args, Key, Keys, NO_KEY, ONE_KEY, lower};
 use crate::draft::Draft;
 use crate::label::Label;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{DELETE, READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
 const PAIRS: Keys = Keys::at(1, -1, 2);
@@ -16,7 +17,8 @@ const PAIRS: Keys = Keys::at(1, -1, 2);
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("get key", 2, READ, ONE_KEY, get, "Returns the value of a key.").label(Label::Get).returns_values(),
-    row("set key value [NX | XX] [GET] [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | KEEPTTL]",
+    row("set key value [NX | XX | IFEQ old | IFNE old] [GET] \
+        [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | KEEPTTL]",
         -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.")
         .event(b'$', "set").label(Label::Set),
     row("setnx key value", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.")
@@ -37,6 +39,12 @@ pub(super) const ROWS: &[Row] = &[
     row("msetnx (key value)...", -3, WRITE, PAIRS, msetnx, "Stores several values if none of the keys exists.")
         .event(b'$', "set")
         .label(Label::Transaction),
+    row("msetex numkeys (key value)... [NX | XX] [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | KEEPTTL]",
+        -4, WRITE, NO_KEY.and_computed(), msetex, "Stores several values, with a condition and an expiry.")
+        .event(b'$', "set").label(Label::Transaction),
+    row("delifeq key value", 3, DELETE, ONE_KEY, delifeq, "Removes a key if it has this value.").event(b'g', "del"),
+    row("delex key [IFEQ value | IFNE value]", -2, DELETE, ONE_KEY, delex, "Removes a key, depending on its value.")
+        .event(b'g', "del"),
     row("strlen key", 2, READ, ONE_KEY, strlen, "Returns the length of a value.").label(Label::Length),
     row("append key value", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.")
         .event(b'$', "append").label(Label::Add),
@@ -53,42 +61,20 @@ fn get(draft: &mut Draft, mut args: Args) -> Result<Value> {
     draft.value(&args.key()).map(Value::bytes_or_nil)
 }
 
-/// `SET key value [NX | XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
+/// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
 fn set(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (key, value) = (args.key(), args.word());
-    let (mut must_exist, mut returns_old, mut keeps_expiry, mut time) = (None, false, false, None);
-    while let Some(option) = args.option() {
-        match &option[..] {
-            "nx" if must_exist != Some(true) => must_exist = Some(false),
-            "xx" if must_exist != Some(false) => must_exist = Some(true),
-            "get" => returns_old = true,
-            "keepttl" if time.is_none() => keeps_expiry = true,
-            _ if keeps_expiry => return Err(Failure::syntax()),
-            _ => time = Some(time_option(&option, &mut args, time)?),
-        }
-    }
-    let expires_at = time.map(|(unit, time)| unit.positive_time(time, draft.now(), "set")).transpose()?;
-    let old = match (returns_old, keeps_expiry || must_exist.is_some()) {
-        (true, _) => draft.string(&key)?,
-        (false, true) => draft.peek(&key)?,
-        (false, false) => None,
-    };
-    let is_stored = must_exist.is_none_or(|must_exist| must_exist == old.is_some());
+    let key = args.key();
+    let value = args.word();
+    let options = SetOptions::parse(args, draft.now())?;
+    let old = options.read_old(draft, &key)?;
+    let is_stored = options.condition.holds(old.as_ref());
     if is_stored {
-        let kept = old.as_ref().and_then(|old| old.expires_at).filter(|_| keeps_expiry);
-        draft.put(&key, Held::new(value.to_vec(), expires_at.or(kept)))?;
+        draft.put(&key, options.replacement(old.as_ref(), value))?;
     }
-    Ok(if is_stored && !returns_old {
-        OK
-    } else {
-        Value::bytes_or_nil(old.filter(|_| returns_old).map(|old| old.value))
-    })
-}
-
-/// Reads an option with a time, such as `EX 10`. It may repeat the `earlier` option, but not change its unit.
-fn time_option<'a>(option: &str, args: &mut Args<'a>, earlier: Option<(Unit, &[u8])>) -> Result<(Unit, &'a [u8])> {
-    let unit = Unit::of_option(option).filter(|unit| earlier.is_none_or(|(earlier, _)| earlier == *unit));
-    Ok((unit.ok_or_else(Failure::syntax)?, args.value()?))
+    if options.returns_old {
+        return Ok(Value::bytes_or_nil(old.map(|old| old.value)));
+    }
+    Ok(if is_stored { OK } else { Value::Nil })
 }
 
 /// `SETNX key value`.
@@ -123,6 +109,34 @@ fn getdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let old = draft.value(&key)?;
     draft.remove(&key)?;
     Ok(Value::bytes_or_nil(old))
+}
+
+/// `DELIFEQ key value`.
+fn delifeq(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let old = draft.string(&key)?;
+    Ok(Value::flag(Condition::Equal(args.word()).holds(old.as_ref()) && draft.remove(&key)?))
+}
+
+/// `DELEX key [IFEQ value | IFNE value]`. As in Redis, the condition of a missing key is not checked.
+fn delex(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let (option, value) = match args.rest() {
+        [] => return draft.remove(&key).map(Value::flag),
+        [option, value] => (lower(option), *value),
+        _ => return Err(Failure::wrong_count(args.command)),
+    };
+    let Some(old) = draft.get(&key)? else { return Ok(Value::flag(false)) };
+    if old.kind != Kind::String {
+        return Err(Failure::invalid("Key should be of string type if conditions are specified"));
+    }
+    let condition = match &option[..] {
+        "ifeq" => Condition::Equal(value),
+        "ifne" => Condition::Different(value),
+        "ifdeq" | "ifdne" => return Err(Failure::invalid("digests are not supported; use IFEQ or IFNE")),
+        _ => return Err(Failure::invalid("Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")),
+    };
+    Ok(Value::flag(condition.holds(Some(&old)) && draft.remove(&key)?))
 }
 
 /// `GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST]`.
@@ -165,6 +179,30 @@ fn msetnx(draft: &mut Draft, args: Args) -> Result<Value> {
         }
     }
     put_all(draft, pairs).map(|()| Value::flag(true))
+}
+
+/// `MSETEX numkeys key value [key value ...] [NX | XX] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
+fn msetex(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let count = args.at_least(1, "invalid numkeys value")?;
+    if count > args.rest().len() as u64 / 2 {
+        return Err(Failure::invalid("wrong number of key-value pairs"));
+    }
+    let mut pairs = Vec::new();
+    for _ in 0..count {
+        let name = args.word();
+        pairs.push((args.computed_key(name)?, args.word()));
+    }
+    let options = SetOptions::parse(args, draft.now())?;
+    for (key, _) in &pairs {
+        if !options.condition.holds(options.read_old(draft, key)?.as_ref()) {
+            return Ok(Value::flag(false));
+        }
+    }
+    for (key, value) in &pairs {
+        let old = options.read_old(draft, key)?;
+        draft.put(key, options.replacement(old.as_ref(), value))?;
+    }
+    Ok(Value::flag(true))
 }
 
 fn pairs<'a>(mut args: Args<'a>) -> Result<Vec<(Key<'a>, &'a [u8])>> {
