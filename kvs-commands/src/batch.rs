@@ -11,8 +11,9 @@ mod wire;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Attempt, Conversion, Error, Operation, Outcome, Program, version_of};
+use kvs_engine::{Attempt, Conversion, Error, Operation, Outcome, Program};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -242,7 +243,7 @@ impl Program for Batch {
             return Ok(wrap(Err(failure)));
         }
         for (key, version) in self.watched.iter().flatten() {
-            if version_of(keys.get(key)?.as_ref()) != *version {
+            if trimmed_version(keys, key)? != *version {
                 return Ok(to_outcome(Ok(Value::NilArray), self.version));
             }
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
+use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_FIELDS};
 use kvs_engine::database::{OWN, is_internal, split, stored_key};
 use kvs_engine::{
     Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, Operation, Outcome, Source as _, WRONG_TYPE,
@@ -97,9 +97,19 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(held)
     }
 
-    /// The hash in a key, which is empty if the key is missing. The hash writes each change to this draft.
+    /// The hash in a key, which is empty if the key is missing. The hash writes each change to this draft. Some of
+    /// its expired fields are removed first.
     pub(crate) fn hash(&mut self, key: &Key) -> Result<Hash<'_, 's>> {
-        Ok(Hash::open(self.keys, key.stored())?)
+        let mut hash = Hash::open(self.keys, key.stored())?;
+        if hash.has_hidden() {
+            hash.trim(TRIMMED_FIELDS)?;
+        }
+        Ok(hash)
+    }
+
+    /// The version that `WATCH` compares.
+    pub(crate) fn version(&mut self, key: &Key) -> Result<u64> {
+        Ok(collection::trimmed_version(self.keys, key.stored())?)
     }
 
     /// Like [`hash`](Self::hash), for a list.

@@ -1,5 +1,5 @@
 //! Derives the keyspace notifications of a command from its row and from the keys that it has changed. The commands
-//! of streams send their own.
+//! of streams and hashes send their own.
 
 use kvs_engine::ChangedKey;
 use kvs_engine::database::stored_key;
@@ -26,8 +26,7 @@ impl Done<'_> {
         let Some((class, event)) = self.event() else { return Ok(()) };
         let first = stored_key(self.database, self.words[1]);
         // These commands have an event even if the elements stay the same.
-        let is_unconditional = matches!(event, "hset" | "hincrby" | "hincrbyfloat" | "lset" | "ltrim" | "lmove")
-            && self.row.name != "hsetnx"
+        let is_unconditional = matches!(event, "lset" | "ltrim" | "lmove")
             && !matches!(self.reply, Value::Nil | Value::Blocked(_))
             || event == "expire" && matches!(self.reply, Value::Integer(1));
         if self.changed.is_empty() && is_unconditional && draft.kind_of(self.database, self.words[1])?.is_some() {

@@ -11,6 +11,8 @@ mod connection;
 mod counters;
 mod dump;
 mod expiry;
+mod field_expiry;
+mod field_options;
 mod functions;
 mod hashes;
 mod info;
@@ -60,6 +62,7 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("bitmap", bits::ROWS),
     ("bitmap", bit_fields::ROWS),
     ("hash", hashes::ROWS),
+    ("hash", field_expiry::ROWS),
     ("list", lists::ROWS),
     ("list", list_pops::ROWS),
     ("set", sets::ROWS),

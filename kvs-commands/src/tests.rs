@@ -210,6 +210,6 @@ fn each_row_that_changes_keys_declares_its_event() {
     let changes_keys =
         |row: &&crate::Row| row.access.flags.contains(&"write") && matches!(row.run, crate::row::Run::Draft(_));
     let silent = rows().filter(changes_keys).filter(|row| row.event.is_none()).map(|row| row.name);
-    // The commands of streams send their own events.
-    assert_eq!(silent.filter(|name| !name.starts_with('x')).collect::<Vec<_>>(), [""; 0]);
+    // The commands of streams and hashes send their own events.
+    assert_eq!(silent.filter(|name| !name.starts_with(['x', 'h'])).collect::<Vec<_>>(), [""; 0]);
 }

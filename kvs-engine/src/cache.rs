@@ -14,6 +14,7 @@ use crate::limits::ProgramLimits;
 use crate::operation::{Mutation, Operation, Outcome};
 use crate::program::{Conversion, Program};
 pub use crate::stats::EvictionCause;
+use crate::text::Key;
 
 /// The hidden channel on which an eviction reports each key, so that all members of a group learn of it.
 pub const EVICTED_CHANNEL: &[u8] = b"\0kvs/shard/\0evicted";
@@ -66,9 +67,6 @@ pub struct Evict(pub Vec<Vec<u8>>);
 struct Json {
     evict: Vec<Key>,
 }
-
-#[derive(Serialize, Deserialize)]
-struct Key(#[serde(with = "crate::text")] Vec<u8>);
 
 impl Evict {
     /// The inverse of [`Program::to_json`]; `None` for another program.

@@ -20,6 +20,7 @@ mod groups;
 mod hash;
 mod inspect;
 mod keys;
+mod label;
 mod list;
 mod names;
 mod opened;
@@ -33,12 +34,14 @@ mod stream;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod times;
 mod tree;
+mod trim;
 
 pub use check::page_keys;
 pub(crate) use groups::Part as GroupPart;
 pub use groups::{Consumer, Group, Groups, Pending};
-pub use hash::Hash;
+pub use hash::{ExpiryChange, Hash};
 pub use inspect::{estimate_bytes, hash_seed};
 pub use keys::{copy, rename};
 pub use list::List;
@@ -47,3 +50,4 @@ pub use set::Set;
 pub use sorted_set::SortedSet;
 pub use stream::Stream;
 pub use sweep::Sweep;
+pub use trim::{TRIMMED_FIELDS, Trim, trimmed_version};

@@ -32,22 +32,32 @@ pub struct DatabaseStats {
     pub mean_ttl_ms: u64,
     /// The number of keys of each type, in the order of [`Kind::ALL`].
     pub keys_by_kind: [u64; 6],
+    /// The number of hashes with a field that expires.
+    pub hashes_with_times: u64,
+}
+
+/// A key in the sample of a database.
+pub(crate) struct SampledKey {
+    pub(crate) kind: Kind,
+    pub(crate) expires_at: Option<u64>,
+    pub(crate) has_field_times: bool,
 }
 
 impl DatabaseStats {
     /// Estimates the statistics of a database with `keys` keys. `sample` has the types and expiry times of some of
     /// these keys. With an empty sample, all keys count as strings.
-    pub(crate) fn from_sample(database: u8, keys: u64, sample: &[(Kind, Option<u64>)], now: u64) -> Self {
-        let ttls = || sample.iter().filter_map(|(_, at)| *at).map(|at| u128::from(at.saturating_sub(now)));
+    pub(crate) fn from_sample(database: u8, keys: u64, sample: &[SampledKey], now: u64) -> Self {
+        let ttls = || sample.iter().filter_map(|key| key.expires_at).map(|at| u128::from(at.saturating_sub(now)));
         let divide = |sum: u128, count: usize| u64::try_from(sum / count.max(1) as u128).expect("a mean of u64 values");
         let expiring = ttls().count();
         let scale = |count: usize| divide(u128::from(keys) * count as u128, sample.len());
-        let mut keys_by_kind = Kind::ALL.map(|kind| scale(sample.iter().filter(|(found, _)| *found == kind).count()));
+        let mut keys_by_kind = Kind::ALL.map(|kind| scale(sample.iter().filter(|key| key.kind == kind).count()));
         // Rounding down leaves a few keys over. They go to a type that is known to exist.
-        keys_by_kind[sample.first().map_or(Kind::String, |(kind, _)| *kind) as usize] +=
+        keys_by_kind[sample.first().map_or(Kind::String, |key| key.kind) as usize] +=
             keys - keys_by_kind.iter().sum::<u64>();
         let mean_ttl_ms = divide(ttls().sum(), expiring);
-        Self { database, keys, expiring_keys: scale(expiring), mean_ttl_ms, keys_by_kind }
+        let hashes_with_times = scale(sample.iter().filter(|key| key.has_field_times).count());
+        Self { database, keys, expiring_keys: scale(expiring), mean_ttl_ms, keys_by_kind, hashes_with_times }
     }
 }
 

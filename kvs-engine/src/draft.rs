@@ -36,6 +36,7 @@ use trees::{Trees, Unread};
 use crate::database::{is_internal, split};
 use crate::deadline;
 use crate::error::{Error, Result};
+use crate::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
 use crate::head::node::Node;
 use crate::head::{Head, page_key, parse_head, parse_page, without_journal};
 use crate::kind::{Kind, WRONG_TYPE};
@@ -46,6 +47,8 @@ use crate::sync::Lock as _;
 
 /// The maximum number of unchanged heads that stay parsed.
 const MAX_PARSED: usize = 512;
+/// A request removes expired fields until its changes reach `1 / TRIM_SHARE` of their limit.
+const TRIM_SHARE: usize = 4;
 
 /// What an engine must store for a draft.
 #[derive(Debug, Default)]
@@ -54,7 +57,7 @@ pub struct Effects {
     /// The changes in ascending key order. They include a removal for each expired key that was read, so that a key
     /// can't reappear after it was reported as missing.
     pub changes: Vec<Change>,
-    /// Whether the request has changed a key. The removal of an expired key does not count.
+    /// Whether the request has changed a key. The removal of expired keys and fields does not count.
     pub is_changed: bool,
     /// The expired keys that were read.
     pub expired: Vec<Vec<u8>>,
@@ -102,7 +105,11 @@ pub struct Draft<'a> {
 pub(crate) struct Request {
     pub(crate) is_changed: bool,
     pub(crate) expired: Vec<Vec<u8>>,
-    pub(crate) messages: Vec<(Vec<u8>, Vec<u8>)>,
+    messages: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The messages about hashes whose fields have all expired. No savepoint undoes these removals.
+    ended_hashes: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The messages about other expired fields.
+    trims: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) needs_space: bool,
     /// See [`Draft::grant`].
     pub(crate) granted: Option<ReserveShare>,
@@ -122,9 +129,24 @@ impl Request {
         self.is_changed || !self.messages.is_empty()
     }
 
+    /// All messages. Fields have expired before the request began, so their messages come first.
+    #[inline]
+    pub(crate) fn take_messages(&mut self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        if !self.ended_hashes.is_empty() || !self.trims.is_empty() {
+            self.messages.splice(..0, self.ended_hashes.drain(..).chain(self.trims.drain(..)));
+        }
+        std::mem::take(&mut self.messages)
+    }
+
     fn check(&self) -> Result<()> {
         self.failure.clone().filter(|_| self.has_effect()).map_or(Ok(()), Err)
     }
+}
+
+/// What a request had done before it removed expired fields.
+pub(crate) struct BeforeTrim {
+    is_changed: bool,
+    needs_space: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -357,6 +379,23 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
+    /// Whether the request may remove further expired fields, without the risk of failing at its own limit.
+    pub(crate) fn may_trim(&self) -> bool {
+        self.changes.request_bytes() < self.request.limits.change_bytes / TRIM_SHARE
+    }
+
+    /// Begins to remove expired fields.
+    pub(crate) fn begin_trim(&self) -> BeforeTrim {
+        BeforeTrim { is_changed: self.request.is_changed, needs_space: self.request.needs_space }
+    }
+
+    /// Reports the removal, which does not count as a change of the request. So a read succeeds on a full disk.
+    pub(crate) fn end_trim(&mut self, before: BeforeTrim, removed: ExpiredFields<'_>) {
+        self.request.is_changed = before.is_changed;
+        self.request.needs_space = before.needs_space;
+        self.request.trims.push(removed.to_message());
+    }
+
     /// Removes a key of any type; returns whether it existed.
     ///
     /// # Errors
@@ -413,7 +452,7 @@ impl<'a> Draft<'a> {
             for (key, existed) in draft.changes.keys_since(savepoint) {
                 let existed = match existed {
                     Some(existed) => existed,
-                    None => draft.source.read(&key, false)?.is_some_and(|held| !held.is_expired(draft.now)),
+                    None => draft.source.read(&key, false)?.is_some_and(|held| !held.has_ended(draft.now)),
                 };
                 changed.push(ChangedKey { exists: matches!(draft.changes.get(&key), Some(Some(_))), key, existed });
             }
@@ -427,6 +466,7 @@ impl<'a> Draft<'a> {
     ) -> std::result::Result<T, E> {
         let Request { is_changed, needs_space, message_bytes, result_bytes, .. } = self.request;
         let (messages, may_use_reserve) = (self.request.messages.len(), self.may_use_reserve);
+        let trims = self.request.trims.len();
         let savepoint = self.changes.begin();
         self.request.result_bytes = 0;
         let result = work(self, savepoint);
@@ -437,6 +477,7 @@ impl<'a> Draft<'a> {
         } else {
             self.changes.roll_back(savepoint);
             request.messages.truncate(messages);
+            request.trims.truncate(trims);
             (request.is_changed, request.needs_space, request.message_bytes) = (is_changed, needs_space, message_bytes);
         }
         result
@@ -479,7 +520,8 @@ impl<'a> Draft<'a> {
     /// The draft has changes or messages, but a read failed or the changes were too large.
     pub fn finish(mut self) -> Result<Effects> {
         self.request.check()?;
-        let Request { is_changed, expired, messages, needs_space, idle, .. } = std::mem::take(&mut self.request);
+        let messages = self.request.take_messages();
+        let Request { is_changed, expired, needs_space, idle, .. } = std::mem::take(&mut self.request);
         self.idle.extend(idle);
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
@@ -502,18 +544,35 @@ impl<'a> Draft<'a> {
             return Ok(changed.as_ref().map(|content| content.to_held(wants_value)));
         }
         match self.source.read(key, wants_value).inspect_err(|error| self.request.failure = Some(error.clone()))? {
-            Some(held) if !held.is_expired(self.now) => Ok(Some(held)),
+            Some(held) if !held.has_ended(self.now) => Ok(Some(held)),
+            // Only the draft whose effects are repeated decides about the expiry of fields.
+            Some(held) if !self.adds_trash && !held.is_expired(self.now) => Ok(Some(held)),
             // The trash needs the head of an expired collection.
             Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
             Some(held) => {
-                self.request.expired.push(key.to_vec());
-                let disposal = self.removed_head(&held).map(|head| self.disposal(&head));
-                disposal.into_iter().flatten().for_each(|(key, content)| self.changes.set_for_request(key, content));
-                self.changes.set_for_request(key.to_vec(), None);
+                self.remove_ended(key, &held);
                 Ok(None)
             }
             None => Ok(None),
         }
+    }
+
+    /// Removes a key that has expired, or whose fields have.
+    fn remove_ended(&mut self, key: &[u8], held: &Held) {
+        let head = self.removed_head(held);
+        if held.is_expired(self.now) {
+            self.request.expired.push(key.to_vec());
+        } else {
+            let count = head.as_ref().map_or(0, |head| head.roots[0].count());
+            self.request.ended_hashes.push(ExpiredFields { key, count }.to_message());
+            self.request.ended_hashes.push((ENDED_HASH_CHANNEL.to_vec(), key.to_vec()));
+        }
+        if let Some(head) = head {
+            for (key, content) in self.disposal(&head) {
+                self.changes.set_for_request(key, content);
+            }
+        }
+        self.changes.set_for_request(key.to_vec(), None);
     }
 
     /// Like [`put`](Self::put), without checking the limits.

@@ -531,6 +531,22 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         None
     }
 
+    /// The number of hashes in a database that have a field that expires.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        let mut databases = KvsEngine::database_stats(self).into_iter().flatten();
+        Ok(databases.find(|stats| stats.database == database).map_or(0, |stats| stats.hashes_with_times))
+    }
+
+    /// Whether a field of a hash can get a time now. In a group, that depends on the versions of all members.
+    #[doc(hidden)]
+    fn accepts_field_times(&self) -> bool {
+        true
+    }
+
     /// Calls `confirmed` when [`show_confirmed`](Self::show_confirmed) may serve the gets that began before this call,
     /// or with `false` if it may not. Only the leader of a group confirms.
     #[doc(hidden)]

@@ -118,6 +118,8 @@ impl Feed {
     pub fn events_of(&self, changes: &[Change], expired: &[Vec<u8>], messages: &[(Vec<u8>, Vec<u8>)]) -> Vec<Event> {
         let wants_strings = self.wants_strings();
         let is_collection = |held: &Held| held.kind != Kind::String;
+        let without_head =
+            |held: &Held| if is_collection(held) { Held { value: Vec::new(), ..*held } } else { held.clone() };
         let mut expired: Vec<&Vec<u8>> = expired.iter().collect();
         expired.sort_unstable();
         let changes = changes
@@ -125,7 +127,7 @@ impl Feed {
             .filter(|(key, held)| (wants_strings || held.as_ref().is_some_and(is_collection)) && !is_internal(key))
             .map(|(key, held)| Event::Change {
                 key: key.clone(),
-                held: held.as_ref().map(|held| held.copy(!is_collection(held))),
+                held: held.as_ref().map(without_head),
                 has_expired: expired.binary_search(&key).is_ok(),
             });
         let messages = messages.iter().cloned().map(|(channel, payload)| Event::Message { channel, payload });

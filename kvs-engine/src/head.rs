@@ -6,6 +6,7 @@
 //! * each page has one owner: an entry in a head, in another page, or in a trash record.
 
 pub(crate) mod entry;
+pub(crate) mod field_times;
 pub(crate) mod node;
 pub(crate) mod page_map;
 
@@ -13,6 +14,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use self::entry::{Entry, Parser, write_number};
+pub use self::field_times::FieldTimes;
 use self::node::Node;
 use crate::database::{PAGES, TRASH};
 use crate::error::{Error, Result};
@@ -30,6 +32,8 @@ const MAX_PAGES_FREED_AT_ONCE: usize = 16;
 /// The value of a collection's key. A trash record is a head too, whose root or journal is to be freed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Head {
+    /// `None` unless the collection is a hash with a field that expires.
+    pub(crate) field_times: Option<FieldTimes>,
     /// Differs after each change, so that a change in a page also changes the head.
     pub(crate) revision: u64,
     /// The random part of the keys of the pages; 0 until the collection needs a page.
@@ -37,8 +41,8 @@ pub(crate) struct Head {
     pub(crate) next_page: u64,
     /// The greatest id that a stream has had.
     pub(crate) last_id: u128,
-    /// The second root has the scores of a sorted set, or the consumer groups of a stream. The copies of a head share a
-    /// root until it changes.
+    /// The second root has the scores of a sorted set, the times of a hash's fields, or the consumer groups of a stream.
+    /// The copies of a head share a root until it changes.
     pub(crate) roots: [Arc<Node>; 2],
     /// The numbers of the records in the journal; `0..0` until the collection has had one.
     pub(crate) journal: Range<u64>,
@@ -48,6 +52,7 @@ impl Head {
     /// Returns `None` if the text is damaged.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let mut parser = Parser(text);
+        let field_times = if parser.skip(b'@') { Some(FieldTimes::parse(&mut parser)?) } else { None };
         let revision = parser.number().filter(|_| parser.skip(b','))?;
         let id = match parser.word()? {
             b"" => 0,
@@ -66,7 +71,8 @@ impl Head {
             journal = parser.number().filter(|_| parser.skip(b'-'))?..parser.number()?;
         }
         let is_sound = parser.0.is_empty() && journal.start <= journal.end;
-        is_sound.then(|| Self { revision, id, next_page, last_id, roots: [first, second].map(Arc::new), journal })
+        let roots = [first, second].map(Arc::new);
+        is_sound.then_some(Self { field_times, revision, id, next_page, last_id, roots, journal })
     }
 
     /// Whether a tree has nodes in pages.
@@ -111,8 +117,11 @@ impl Head {
     }
 
     pub(crate) fn to_text(&self) -> Vec<u8> {
-        let Self { revision, id, next_page, last_id, roots: [first, second], journal } = self;
+        let Self { field_times, revision, id, next_page, last_id, roots: [first, second], journal } = self;
         let mut text = Vec::with_capacity(FIELDS_BYTES + self.bytes());
+        if let Some(times) = field_times {
+            times.write(&mut text);
+        }
         write_number(*revision, &mut text);
         text.push(b',');
         if *id != 0 {

@@ -49,6 +49,8 @@ pub mod dynamic {
 mod engine;
 mod error;
 #[doc(hidden)]
+pub mod expired_fields;
+#[doc(hidden)]
 pub mod feed;
 #[doc(hidden)]
 pub mod head;

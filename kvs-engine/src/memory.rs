@@ -5,8 +5,9 @@ use std::ops::Bound;
 
 use crate::announce::announce;
 use crate::clock::Clock;
+use crate::collection::Trim;
 use crate::completion::Completion;
-use crate::database::{DatabaseStats, TRASH, is_internal, split};
+use crate::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
 use crate::draft::{Draft, Held, Listed, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
@@ -57,15 +58,15 @@ impl MemoryEngine {
         Self { clock, ..Self::default() }
     }
 
-    /// Locks the state and removes the expired keys.
+    /// Locks the state and removes the expired keys, and some expired fields.
     fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.map.locked();
         if state.has_expiry {
             let now = self.clock.now();
-            let expired = state.entries.iter().filter(|(_, held)| held.is_expired(now));
+            let expired = state.entries.iter().filter(|(_, held)| held.first_expiry().is_some_and(|at| at <= now));
             let expired: Vec<Vec<u8>> = expired.map(|(key, _)| key.clone()).collect();
             let read = |draft: &mut Draft<'_>| {
-                expired.iter().try_fold(Outcome::Done, |done, key| draft.peek(key).and(Ok(done)))
+                expired.into_iter().try_fold(Outcome::Done, |_, key| Trim(vec![key]).run(draft))
             };
             let (completion, result) = self.change(&mut state, now, read, Completion::call(drop));
             completion.complete(result);
@@ -105,7 +106,7 @@ impl MemoryEngine {
         };
         let events = self.feed.events_of(&effects.changes, &effects.expired, &effects.messages);
         for (key, held) in effects.changes {
-            state.has_expiry |= held.as_ref().is_some_and(|held| held.expires_at.is_some());
+            state.has_expiry |= held.as_ref().is_some_and(|held| held.first_expiry().is_some());
             match held {
                 Some(held) => state.entries.insert(key, held),
                 None => state.entries.remove(&key),
@@ -180,7 +181,9 @@ impl KvsEngine for MemoryEngine {
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
         let mut samples = BTreeMap::<u8, Vec<_>>::new();
         for (key, held) in self.state().visible(Bound::Unbounded) {
-            samples.entry(split(key).0).or_default().push((held.kind, held.expires_at));
+            let has_field_times = held.field_times().is_some();
+            let sampled = SampledKey { kind: held.kind, expires_at: held.expires_at, has_field_times };
+            samples.entry(split(key).0).or_default().push(sampled);
         }
         let now = self.clock.now();
         let stats = |(database, all): (u8, Vec<_>)| DatabaseStats::from_sample(database, all.len() as u64, &all, now);

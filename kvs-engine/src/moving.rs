@@ -39,5 +39,6 @@ pub fn id_in_key(key: &[u8]) -> Option<u128> {
 #[must_use]
 pub fn id_in_head(held: &Held) -> Option<u128> {
     let mut fields = Some(held).filter(|held| held.kind != Kind::String)?.value.split(|byte| *byte == b',');
-    parse_hex(fields.nth(1)?)
+    let fields_before_id = if held.field_times().is_some() { 2 } else { 1 };
+    parse_hex(fields.nth(fields_before_id)?)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::cache::Cache;
 use crate::clock::Clock;
+use crate::collection::Trim;
 use crate::completion::Completion;
 use crate::limits::Limits;
 use crate::operation::Operation;
@@ -71,6 +72,10 @@ pub struct Options {
     /// A replicated store appends them to its Raft log, because all replicas must remove a key at the same log
     /// position.
     pub remove_expired: Option<RemoveExpired>,
+    /// Like [`remove_expired`](Self::remove_expired), for the expired fields of hashes. A store with only that hook
+    /// leaves them alone.
+    #[doc(hidden)]
+    pub replicate_trim: Option<ReplicateTrim>,
     /// The keys that the engine `kvs` may evict; by default none.
     #[doc(hidden)]
     pub cache: Option<Cache>,
@@ -84,6 +89,9 @@ pub struct Options {
 
 /// See [`Options::remove_expired`].
 pub type RemoveExpired = Arc<dyn Fn(Operation, Completion) + Send + Sync>;
+
+/// See [`Options::replicate_trim`].
+pub(crate) type ReplicateTrim = Arc<dyn Fn(Trim, Completion) + Send + Sync>;
 
 impl Default for Options {
     fn default() -> Self {
@@ -99,6 +107,7 @@ impl Default for Options {
             observer: Arc::new(NoObserver),
             clock: Clock::default(),
             remove_expired: None,
+            replicate_trim: None,
             cache: None,
             node_cache_bytes: None,
             journals: None,

@@ -88,6 +88,15 @@ impl<'a> Admission<'a> {
         self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
     }
 
+    /// Whether the request has changed a hash with a field that expires.
+    #[must_use]
+    pub fn has_field_times(&self) -> bool {
+        self.changes.iter().flat_map(|(_, content)| content).any(|content| match content {
+            Content::Text(held) => held.field_times().is_some(),
+            Content::Collection(collection) => collection.head.field_times.is_some(),
+        })
+    }
+
     /// Whether the request has changed a stream that has consumer groups.
     #[must_use]
     pub fn has_groups(&self) -> bool {
@@ -208,7 +217,9 @@ impl History {
         self.expired_keys
     }
 
-    fn add(&mut self, Request { mut expired, messages, .. }: Request, changes: Vec<ContentChange>) {
+    fn add(&mut self, mut request: Request, changes: Vec<ContentChange>) {
+        let messages = request.take_messages();
+        let mut expired = request.expired;
         expired.sort_unstable();
         self.expired_keys += expired.len() as u64;
         for (key, content) in changes {

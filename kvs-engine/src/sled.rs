@@ -39,7 +39,6 @@ use std::thread::{self, JoinHandle};
 
 use crate::completion::Completion;
 use crate::directory::{existing_or_new, lock_to_write};
-use crate::draft::version_of;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::feed::Feed;
@@ -171,7 +170,7 @@ impl KvsEngine for SledEngine {
 
     fn version(&self, key: &[u8]) -> Result<u64> {
         self.inner.limits.check_key(key)?;
-        self.inner.while_open(|database| Ok(version_of(database.unexpired(key)?.as_ref())))
+        self.inner.while_open(|database| database.trimmed_version(key))
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
@@ -189,6 +188,10 @@ impl KvsEngine for SledEngine {
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         self.inner.while_open(|database| database.trash(max))
+    }
+
+    fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        self.inner.while_open(|store| store.count_hashes_with_times(database))
     }
 
     fn feed(&self) -> Option<Arc<Feed>> {

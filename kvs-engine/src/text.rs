@@ -12,6 +12,10 @@ const BASE64_FIELD: &str = "base64";
 /// Text up to this length stays readable, whatever its escapes cost.
 const MAX_SHORT_BYTES: usize = 1024;
 
+/// A key in a list.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(crate) struct Key(#[serde(with = "self")] pub(crate) Vec<u8>);
+
 /// Whether long bytes are shorter in base64 than with the escapes of JSON, as an array of small numbers is. Escapes also
 /// take several times as long to write and to read.
 pub(crate) fn prefers_base64(bytes: &[u8]) -> bool {

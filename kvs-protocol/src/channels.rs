@@ -1,5 +1,6 @@
 //! Lists the channels on which servers put messages for each other into the log. Clients can't use these channels, and
-//! older members find no subscriber for them. The engine, which does not depend on this crate, adds `EVICTED_CHANNEL`.
+//! older members find no subscriber for them. The engine, which does not depend on this crate, adds those of evictions
+//! and of expired fields.
 
 /// The start of the channels whose messages stay in their shard: those of `SPUBLISH`, and the hidden ones.
 pub const SHARD: &[u8] = b"\0kvs/shard/";

@@ -31,6 +31,8 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-8.jsonl"),
     include_str!("../tests/fixtures/messages-9.jsonl"),
     include_str!("../tests/fixtures/messages-10.jsonl"),
+    // Level 11 adds no message.
+    "",
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {
@@ -129,6 +131,14 @@ fn a_head_with_a_journal_needs_level_8_and_a_retired_one_makes_no_event() {
     let batch = proposal.batch().unwrap();
     assert_eq!((batch.level(), batch.operations[0].is_silent()), (Some(8), true));
     assert_eq!(batch.operations, [Element::retired(b"a".into(), head)]);
+}
+
+#[test]
+fn a_hash_with_a_field_that_expires_needs_level_11() {
+    let line = include_str!("../tests/fixtures/entries-11.jsonl").trim_end();
+    let head = Some(Held::of_kind(Kind::Hash, b"@7-7,2,,0,,0[#@7,1:f,1:v;]0[#7,1:f;]".into(), None));
+    let changes = Changes::from([(b"a".into(), head.clone())]);
+    check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(11));
 }
 
 #[test]

@@ -12,10 +12,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvs_engine::cache::{Cache, Evict, ReplicateEviction};
+use kvs_engine::collection::Trim;
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Error, Observer, Operation, Options, Outcome, Result, SyncPolicy, Work};
+use kvs_engine::{Completion, Error, Observer, Operation, Options, Outcome, Result, SyncPolicy, Work};
 use tokio::sync::Notify;
 
 use crate::base::platform::{Listener, may_queue};
@@ -180,9 +181,11 @@ fn store_options(
 ) -> Options {
     let cache =
         options.cache.clone().map(|cache| Cache { replicate: Some(evictions(queue, ownership, local)), ..cache });
+    let replicate_trim = trims(Arc::clone(queue), Arc::clone(ownership));
     let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
     Options {
         cache,
+        replicate_trim: Some(Arc::new(replicate_trim)),
         // The store does not need an fsync per write, because the member fsyncs the Raft log and replays it after a
         // crash.
         sync: SyncPolicy::Os,
@@ -202,6 +205,22 @@ fn store_options(
             queue.wake();
         })),
         ..options.clone()
+    }
+}
+
+/// Sends the removal of expired fields the way of expired keys.
+fn trims(queue: Arc<Queue>, ownership: Arc<Ownership>) -> impl Fn(Trim, Completion) {
+    move |Trim(mut keys), completion| {
+        if !may_queue() {
+            return completion.complete(Err(Error::Closed));
+        }
+        let fence = ownership.fence();
+        keys.retain(|key| fence.admits(key));
+        if keys.is_empty() {
+            return completion.complete(Ok(Outcome::Done));
+        }
+        queue.push(Work::Program(Box::new(Trim(keys))), Origin::Local, completion);
+        queue.wake();
     }
 }
 

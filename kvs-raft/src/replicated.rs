@@ -22,10 +22,12 @@ use tokio::sync::watch;
 
 use crate::archive::page;
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
+use crate::base::level::Feature;
 use crate::base::lock::Lock as _;
 use crate::base::platform::Listener;
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
 use crate::execution::remote_scan;
+use crate::execution::round::check_levels;
 use crate::group::health::{Health, not_ready};
 use crate::group::status::Status;
 use crate::member::{Group, Member};
@@ -436,6 +438,11 @@ impl KvsEngine for ReplicatedStore {
     fn count_database(&self, database: u8) -> Result<u64> {
         self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
         self.read(|store| Ok(store.count_database(database)?.saturating_sub(group_keys(store, database))))
+    }
+
+    fn accepts_field_times(&self) -> bool {
+        let node = &self.shared.node;
+        node.has_group() && check_levels(node, Feature::FieldTimes).is_ok()
     }
 
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {

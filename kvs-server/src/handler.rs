@@ -106,7 +106,13 @@ impl Handler {
         Ok(Self {
             all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
             group_log,
-            waiting: Waiting::new(store.feed(), channels, clients, server_info.metrics.engine.evicted_keys.clone()),
+            waiting: Waiting::new(
+                store.feed(),
+                channels,
+                clients,
+                server_info.metrics.engine.evicted_keys.clone(),
+                server_info.metrics.engine.expired_fields.clone(),
+            ),
             key_types: KeyTypes::default(),
             writes: Writes::new(Arc::clone(&store), is_replicated),
             disk: DiskReads::new(Arc::clone(&store), Arc::clone(&scripts)),

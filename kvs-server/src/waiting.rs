@@ -11,6 +11,7 @@ use std::sync::Arc;
 use kvs_commands::{ChannelFigures, Channels, ClientQuery, Clients};
 use kvs_engine::Kind;
 use kvs_engine::cache::EVICTED_CHANNEL;
+use kvs_engine::expired_fields::ExpiredFields;
 use kvs_engine::feed::{Direction, Event, Feed, Listener, Subject, Subscriptions};
 use prometheus::IntCounter;
 use tokio::sync::watch;
@@ -26,6 +27,7 @@ pub(crate) struct Waiting {
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
     watchers: watch::Sender<u64>,
     evicted_keys: IntCounter,
+    expired_fields: IntCounter,
 }
 
 /// The numbers of waiting clients and of their messages.
@@ -44,9 +46,11 @@ impl Waiting {
         channels: Arc<Channels>,
         clients: Arc<Clients>,
         evicted_keys: IntCounter,
+        expired_fields: IntCounter,
     ) -> Arc<Self> {
         let waiters = Arc::new(Waiters::new(feed.as_ref()));
-        let waiting = Arc::new(Self { waiters, channels, clients, watchers: watch::Sender::new(0), evicted_keys });
+        let watchers = watch::Sender::new(0);
+        let waiting = Arc::new(Self { waiters, channels, clients, watchers, evicted_keys, expired_fields });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -74,6 +78,14 @@ impl Waiting {
         }
     }
 
+    fn count_removals(&self, channel: &[u8], payload: &[u8]) {
+        if channel == EVICTED_CHANNEL {
+            self.evicted_keys.inc();
+        } else if let Some(fields) = ExpiredFields::of_message(channel, payload) {
+            self.expired_fields.inc_by(fields.count);
+        }
+    }
+
     fn wake_watchers(&self) {
         if self.watchers.receiver_count() > 0 {
             self.watchers.send_modify(|_| {});
@@ -91,8 +103,8 @@ impl WaitingFigures {
 impl Listener for Waiting {
     fn receive(&self, events: &[Event]) {
         for event in events {
-            if matches!(event, Event::Message { channel, .. } if channel == EVICTED_CHANNEL) {
-                self.evicted_keys.inc();
+            if let Event::Message { channel, payload } = event {
+                self.count_removals(channel, payload);
             }
             let Event::Change { key, held, .. } = event else { continue };
             let kind = held.as_ref().map(|held| held.kind);

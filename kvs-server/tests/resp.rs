@@ -117,7 +117,7 @@ fn replies_are_the_same_on_every_engine_and_data_survives_a_kill() {
         assert_eq!(client.ask(&["SET", "kept", "by RESP"]), ok());
         assert_eq!(client.ask(&["SET", "gone", "v"]), ok());
         assert_eq!(client.ask(&["GETDEL", "gone"]), bulk("v"));
-        let keyspace = bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n");
+        let keyspace = bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\n");
         assert_eq!(client.ask(&["INFO", "Keyspace"]), keyspace, "{engine}");
         server.kill();
         let server = Process::start(here.path(), &["--engine", engine]);
@@ -264,7 +264,10 @@ fn each_database_is_scanned_counted_and_flushed_alone() {
         assert_eq!(json.ask(r#"{"set":{"key":"json","value":"v","ttlMs":100000},"db":12}"#), r#"{"ok":null}"#);
         let Reply::Bulk(info) = client.ask(&["INFO", "keyspace"]) else { panic!("no text") };
         let info = String::from_utf8(info).unwrap();
-        assert!(info.contains("db1:keys=1,expires=0,avg_ttl=0\r\ndb12:keys=2,expires=1,avg_ttl="), "{engine}: {info}");
+        assert!(
+            info.contains("db1:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\ndb12:keys=2,expires=1,avg_ttl="),
+            "{engine}: {info}"
+        );
         assert_eq!(client.ask(&["KEYS", "j*"]), array([bulk("json")]), "{engine}");
         assert_eq!((client.ask(&["FLUSHDB"]), client.ask(&["DBSIZE"])), (ok(), Reply::Number(0)), "{engine}");
         assert_eq!(json.ask(r#"{"clear":{}}"#), r#"{"ok":null}"#);
@@ -401,7 +404,7 @@ fn hello_client_and_info_have_the_fields_that_libraries_read() {
     let info = String::from_utf8(info).unwrap();
     for line in [
         "# Server",
-        "redis_version:7.2.0",
+        "redis_version:7.4.0",
         // Without these two fields, the test suite of redis-py fails before its first test.
         "arch_bits:64",
         "cluster_enabled:0",
@@ -409,7 +412,7 @@ fn hello_client_and_info_have_the_fields_that_libraries_read() {
         "sync:always",
         "loading:0",
         "role:master",
-        "db0:keys=1,expires=0,avg_ttl=0",
+        "db0:keys=1,expires=0,avg_ttl=0,subexpiry=0",
     ] {
         assert!(info.split("\r\n").any(|found| found == line), "{line} is not in {info}");
     }

@@ -8,6 +8,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use kvs_engine::cache::EVICTED_CHANNEL;
+use kvs_engine::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
 use kvs_engine::feed::{Event, Subscriptions};
 use kvs_protocol::channels::KEYSPACE;
 
@@ -194,6 +195,13 @@ impl<'a> Notification<'a> {
             Event::Message { channel, payload: key } if channel == EVICTED_CHANNEL => {
                 reported.insert(&key[..]);
                 Some(Self { class: b'e', event: "evicted", key })
+            }
+            Event::Message { channel, payload: key } if channel == ENDED_HASH_CHANNEL => {
+                reported.insert(&key[..]);
+                Some(Self { class: b'g', event: "del", key })
+            }
+            Event::Message { channel, payload } if let Some(fields) = ExpiredFields::of_message(channel, payload) => {
+                Some(Self { class: b'h', event: "hexpired", key: fields.key })
             }
             Event::Message { channel, payload } => {
                 let notification = Self::decode(payload).filter(|_| channel == KEYSPACE)?;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use kvs_engine::collection::{Consumer, Group, Pending, Stream};
+use kvs_engine::collection::{Consumer, Group, Hash, Pending, Stream};
 use kvs_engine::{Action, Expiry, ExpiryCondition, Held, Kind};
 
 use super::time::{MILLISECONDS, UNIX_MILLISECONDS};
@@ -14,6 +14,8 @@ use crate::value::{Failure, OK, Result, Value};
 
 /// The number of elements that are read at once.
 const PAGE_ELEMENTS: u64 = 1000;
+/// The type of a payload in which the time of each field follows its value.
+const HASH_WITH_TIMES: &[u8] = b"hashex";
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -26,21 +28,11 @@ pub(super) const ROWS: &[Row] = &[
 fn dump(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (key, mut out) = (args.key(), Writer::new());
     let Some(kind) = draft.kind(&key)? else { return Ok(Value::Nil) };
-    out.word(kind.name());
+    let has_times = kind == Kind::Hash && draft.hash(&key)?.has_times();
+    out.word(if has_times { HASH_WITH_TIMES } else { kind.name().as_bytes() });
     match kind {
         Kind::String => out.word(draft.value(&key)?.unwrap_or_default()),
-        Kind::Hash => {
-            let mut hash = draft.hash(&key)?;
-            write_all(
-                &mut out,
-                hash.len(),
-                |ranks| hash.range(ranks),
-                |out, (field, value)| {
-                    out.word(field);
-                    out.word(value);
-                },
-            )?;
-        }
+        Kind::Hash => write_hash(&mut out, &mut draft.hash(&key)?, has_times)?,
         Kind::List => {
             let mut list = draft.list(&key)?;
             write_all(&mut out, list.len(), |ranks| list.range(ranks), Writer::word)?;
@@ -76,6 +68,22 @@ fn write_all<T>(
         read(first..len.min(first + PAGE_ELEMENTS))?.into_iter().for_each(|element| write(out, element));
         out.check_size()
     })
+}
+
+fn write_hash(out: &mut Writer, hash: &mut Hash, has_times: bool) -> Result<()> {
+    write_all(
+        out,
+        hash.ranks().end,
+        |ranks| hash.range_with_times(ranks),
+        |out, visible| {
+            let Some(((field, value), time)) = visible else { return };
+            out.word(field);
+            out.word(value);
+            if has_times {
+                out.numbers([time]);
+            }
+        },
+    )
 }
 
 fn write_stream(out: &mut Writer, stream: &mut Stream) -> Result<()> {
@@ -150,11 +158,21 @@ fn create(draft: &mut Draft, key: &Key, words: &mut Reader) -> Result<()> {
     match words.word()? {
         b"string" => draft.put(key, Held::new(words.word()?.into(), None))?,
         b"hash" => _ = draft.hash(key)?.insert_all(&words.all(|words| Ok([words.word()?, words.word()?]))?)?,
+        HASH_WITH_TIMES => read_hash_with_times(words, &mut draft.hash(key)?)?,
         b"list" => draft.list(key)?.insert_all(0, words.all(Reader::word)?)?,
         b"set" => _ = draft.set(key)?.insert_all(&words.all(Reader::word)?)?,
         b"zset" => draft.sorted_set(key)?.insert_all(&words.all(|words| Ok((words.word()?, words.number()?)))?)?,
         b"stream" => read_stream(words, &mut draft.stream(key)?)?,
         _ => return Err(damaged()),
+    }
+    Ok(())
+}
+
+fn read_hash_with_times(words: &mut Reader, hash: &mut Hash) -> Result<()> {
+    let fields = words.all(|words| Ok(([words.word()?, words.word()?], words.optional()?)))?;
+    hash.insert_all(&fields.iter().map(|(pair, _)| *pair).collect::<Vec<_>>())?;
+    for ([field, _], time) in fields {
+        hash.expire(field, time, ExpiryCondition::Always)?;
     }
     Ok(())
 }

@@ -43,7 +43,8 @@ fn expire(draft: &mut Draft, mut args: Args, unit: Unit) -> Result<Value> {
     draft.update(&key, Action::Expire { expiry, condition })
 }
 
-fn condition(options: Args) -> Result<ExpiryCondition> {
+/// Reads `[NX | XX | GT | LT]`.
+pub(super) fn condition<'a>(options: impl Iterator<Item = &'a [u8]>) -> Result<ExpiryCondition> {
     let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
     for option in options {
         match &lower(option)[..] {

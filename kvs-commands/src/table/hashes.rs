@@ -1,25 +1,25 @@
-//! Implements the commands of hashes, which map fields to values.
+//! Implements the commands of hashes, which map fields to values. They send their own notifications, because any of
+//! them may also remove expired fields.
+
+use std::ops::Range;
+
+use kvs_engine::collection::Hash;
 
 use super::collections::{ScanOptions, cursor, page, sample, sample_options};
 use super::numbers::add_decimals;
-use crate::args::{Args, ONE_KEY, float, integer};
+use crate::args::{Args, Key, ONE_KEY, float, integer};
 use crate::draft::Draft;
 use crate::row::{FINISH, READ, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("hset key (field value)...", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new.")
-        .event(b'h', "hset"),
-    row("hmset key (field value)...", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields.")
-        .event(b'h', "hset"),
-    row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist.").event(b'h', "hset"),
-    row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field.")
-        .event(b'h', "hincrby"),
-    row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field.")
-        .event(b'h', "hincrbyfloat"),
-    row("hdel key field...", -3, FINISH, ONE_KEY, hdel, "Removes fields; returns how many existed.")
-        .event(b'h', "hdel"),
+    row("hset key (field value)...", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new."),
+    row("hmset key (field value)...", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields."),
+    row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
+    row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
+    row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
+    row("hdel key field...", -3, FINISH, ONE_KEY, hdel, "Removes fields; returns how many existed."),
     row("hget key field", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
     row("hmget key field...", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
     row("hexists key field", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),
@@ -36,48 +36,93 @@ pub(super) const ROWS: &[Row] = &[
 /// A field and its value.
 type Entry = (Vec<u8>, Vec<u8>);
 
+/// The keyspace notifications of a command on a hash.
+pub(super) type Events = &'static [&'static str];
+
+/// Runs a command that may change a hash, and sends the notifications that `change` returns with its reply.
+#[inline]
+pub(super) fn change_hash(
+    draft: &mut Draft,
+    key: &Key,
+    change: impl FnOnce(&mut Hash) -> Result<(Value, Events)>,
+) -> Result<Value> {
+    if draft.notified.is_empty() {
+        return Ok(change(&mut draft.hash(key)?)?.0);
+    }
+    let mut hash = draft.hash(key)?;
+    let existed = hash.len() > 0;
+    let (reply, events) = change(&mut hash)?;
+    let exists = hash.len() > 0;
+    if events.is_empty() {
+        return Ok(reply);
+    }
+    if !existed {
+        draft.notify(b'n', "new", key.stored())?;
+    }
+    for event in events {
+        draft.notify(b'h', event, key.stored())?;
+    }
+    if !exists {
+        draft.notify(b'g', "del", key.stored())?;
+    }
+    Ok(reply)
+}
+
 /// `HSET key field value [field value ...]`.
 fn hset(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let (pairs, []) = args.rest().as_chunks() else { return Err(Failure::wrong_count(args.command)) };
-    Ok(Value::count(draft.hash(&key)?.insert_all(pairs)?))
+    change_hash(draft, &key, |hash| Ok((Value::count(hash.insert_all(pairs)?), &["hset"])))
 }
 
 /// `HSETNX key field value`.
 fn hsetnx(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (mut hash, field) = (draft.hash(&args.key())?, args.word());
-    Ok(Value::flag(hash.get(field)?.is_none() && hash.insert(field, args.word())?))
+    let key = args.key();
+    let field = args.word();
+    change_hash(draft, &key, |hash| {
+        let is_new = hash.get(field)?.is_none() && hash.insert(field, args.word())?;
+        Ok((Value::flag(is_new), if is_new { &["hset"] } else { &[] }))
+    })
 }
 
 /// `HINCRBY key field number`.
 fn hincrby(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (key, field, by) = (args.key(), args.word(), args.integer()?);
-    let mut hash = draft.hash(&key)?;
-    let old = hash.get(field)?.map_or(Ok(0), |old| integer(&old));
-    let sum = old.map_err(|_| Failure::invalid("hash value is not an integer"))?.checked_add(by);
-    let sum = sum.ok_or_else(|| Failure::invalid("increment or decrement would overflow"))?;
-    hash.insert(field, sum.to_string().as_bytes())?;
-    Ok(Value::Integer(sum))
+    let key = args.key();
+    let field = args.word();
+    let by = args.integer()?;
+    change_hash(draft, &key, |hash| {
+        let old = hash.get(field)?.map_or(Ok(0), |old| integer(&old));
+        let sum = old.map_err(|_| Failure::invalid("hash value is not an integer"))?.checked_add(by);
+        let sum = sum.ok_or_else(|| Failure::invalid("increment or decrement would overflow"))?;
+        hash.insert_keeping_time(field, sum.to_string().as_bytes())?;
+        Ok((Value::Integer(sum), &["hincrby"]))
+    })
 }
 
 /// `HINCRBYFLOAT key field number`.
 fn hincrbyfloat(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (key, field, by) = (args.key(), args.word(), args.word());
+    let key = args.key();
+    let field = args.word();
+    let by = args.word();
     if float(by)?.is_infinite() {
         return Err(Failure::invalid("value is NaN or Infinity"));
     }
-    let mut hash = draft.hash(&key)?;
-    let old = hash.get(field)?.unwrap_or_else(|| b"0".to_vec());
-    float(&old).map_err(|_| Failure::invalid("hash value is not a float"))?;
-    let sum = add_decimals(&old, by)?;
-    hash.insert(field, &sum)?;
-    Ok(Value::Bytes(sum))
+    change_hash(draft, &key, |hash| {
+        let old = hash.get(field)?.unwrap_or_else(|| b"0".to_vec());
+        float(&old).map_err(|_| Failure::invalid("hash value is not a float"))?;
+        let sum = add_decimals(&old, by)?;
+        hash.insert_keeping_time(field, &sum)?;
+        Ok((Value::Bytes(sum), &["hincrbyfloat"]))
+    })
 }
 
 /// `HDEL key field [field ...]`.
 fn hdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let mut hash = draft.hash(&args.key())?;
-    Ok(Value::count(hash.remove_all(args.rest())?))
+    let key = args.key();
+    change_hash(draft, &key, |hash| {
+        let count = hash.remove_all(args.rest())?;
+        Ok((Value::count(count), if count > 0 { &["hdel"] } else { &[] }))
+    })
 }
 
 /// `HGET key field`.
@@ -114,7 +159,7 @@ fn hgetall(draft: &mut Draft, args: Args) -> Result<Value> {
 /// `HKEYS key`.
 fn hkeys(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut hash = draft.hash(&args.key())?;
-    Ok(Value::strings(hash.fields(0..hash.len())?))
+    Ok(Value::strings(hash.fields(hash.ranks())?))
 }
 
 /// `HVALS key`.
@@ -128,12 +173,24 @@ fn hrandfield(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let options = sample_options(args, "withvalues")?;
     let mut hash = draft.hash(&key)?;
     let count = options.map_or(1, |(count, _)| count);
+    let visible = if hash.has_hidden() { hash.visible_ranks(hash.ranks())? } else { Vec::new() };
     if let Some((_, true)) = options {
-        let picked = sample(hash.len(), count, |ranks| hash.range(ranks), |(field, value)| field.len() + value.len())?;
+        let len = hash.len();
+        let read = |places| hash.range(ranks_at(&visible, places));
+        let picked = sample(len, count, read, |(field, value)| field.len() + value.len())?;
         return Ok(Value::Pairs(picked.into_iter().map(pair).collect()));
     }
-    let mut fields = sample(hash.len(), count, |ranks| hash.fields(ranks), Vec::len)?;
+    let mut fields = sample(hash.len(), count, |places| hash.fields(ranks_at(&visible, places)), Vec::len)?;
     Ok(if options.is_some() { Value::strings(fields) } else { Value::bytes_or_nil(fields.pop()) })
+}
+
+/// The ranks that span some places among the visible fields. `visible` is empty if no field is hidden.
+fn ranks_at(visible: &[u64], places: Range<u64>) -> Range<u64> {
+    let rank = |place: u64| visible.get(usize::try_from(place).ok()?).copied();
+    match (rank(places.start), rank(places.end.saturating_sub(1))) {
+        (Some(first), Some(last)) => first..last + 1,
+        _ => places,
+    }
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`.
@@ -151,7 +208,7 @@ fn hscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
 
 fn entries(draft: &mut Draft, mut args: Args) -> Result<Vec<Entry>> {
     let mut hash = draft.hash(&args.key())?;
-    Ok(hash.range(0..hash.len())?)
+    Ok(hash.range(hash.ranks())?)
 }
 
 fn pair((field, value): Entry) -> (Value, Value) {

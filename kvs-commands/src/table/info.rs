@@ -15,8 +15,11 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
-/// decide which commands to send.
-pub(super) const REDIS_VERSION: &str = "7.2.0";
+/// decide which commands to send. From 7.4 on, huey takes a lock with `HSETNX` and `HEXPIRE`, so a refusal of the second
+/// command would leave the lock for ever.
+pub(super) fn redis_version(host: &dyn Host) -> &'static str {
+    if host.accepts_field_times() { "7.4.0" } else { "7.2.0" }
+}
 
 /// `INFO [section ...]`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
@@ -26,7 +29,7 @@ fn info(host: &dyn Host, args: Args) -> Result<Value> {
     let mut sections = host.info();
     sections.retain(|(name, _)| wants(name));
     if let Some((_, fields)) = sections.iter_mut().find(|(name, _)| *name == "server") {
-        fields.insert(0, ("redis_version".to_owned(), REDIS_VERSION.to_owned()));
+        fields.insert(0, ("redis_version".to_owned(), redis_version(host).to_owned()));
     }
     if names.iter().any(|name| matches!(&name[..], "commandstats" | "all" | "everything")) {
         sections.push(("commandstats", host.client().all.statistics.fields()));
@@ -39,9 +42,12 @@ fn info(host: &dyn Host, args: Args) -> Result<Value> {
 }
 
 fn keyspace(databases: &[DatabaseStats], scope: Scope) -> Section {
-    let field = |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms, .. }: &DatabaseStats| {
-        (format!("db{database}"), format!("keys={keys},expires={expiring_keys},avg_ttl={mean_ttl_ms}"))
-    };
+    let field =
+        |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms, hashes_with_times, .. }: &DatabaseStats| {
+            let figures =
+                format!("keys={keys},expires={expiring_keys},avg_ttl={mean_ttl_ms},subexpiry={hashes_with_times}");
+            (format!("db{database}"), figures)
+        };
     let is_shown = |stats: &&DatabaseStats| stats.keys > 0 && scope.covers(Scope::database(stats.database));
     ("keyspace", databases.iter().filter(is_shown).map(field).collect())
 }

@@ -8,6 +8,9 @@ use kvs_engine::Clock;
 use crate::args::integer;
 use crate::value::{Failure, Result};
 
+/// The latest time of a field in Redis, in the year 4199.
+const MAX_FIELD_TIME: u64 = (1 << 46) - 1;
+
 /// How to interpret a time: its unit, and whether it is a duration or a Unix timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Unit {
@@ -44,11 +47,29 @@ impl Unit {
         if integer(word)? > 0 { self.time(word, now, command) } else { Err(out_of_range(command)) }
     }
 
+    /// Like [`time`](Self::time), for a field of a hash.
+    pub(super) fn field_time(self, word: &[u8], now: u64, command: &str) -> Result<u64> {
+        if integer(word)? < 0 {
+            return Err(Failure::invalid("invalid expire time, must be >= 0"));
+        }
+        let time = self.time(word, now, command)?;
+        if time <= MAX_FIELD_TIME + Clock::default().lead_ms() { Ok(time) } else { Err(out_of_range(command)) }
+    }
+
     /// The expiry time of a key in this unit, rounded to the nearest whole number.
     pub(super) fn number(self, expires_at: u64, now: u64) -> u64 {
-        let start = if self.is_timestamp { Clock::default().lead_ms() } else { now };
         let unit = self.milliseconds.unsigned_abs();
-        expires_at.saturating_sub(start).saturating_add(unit / 2) / unit
+        self.since_start(expires_at, now).saturating_add(unit / 2) / unit
+    }
+
+    /// The expiry time of a field in this unit, which Redis rounds up.
+    pub(super) fn field_number(self, expires_at: u64, now: u64) -> u64 {
+        self.since_start(expires_at, now).div_ceil(self.milliseconds.unsigned_abs())
+    }
+
+    /// The milliseconds from now or from 1970 to a time.
+    fn since_start(self, time: u64, now: u64) -> u64 {
+        time.saturating_sub(if self.is_timestamp { Clock::default().lead_ms() } else { now })
     }
 }
 

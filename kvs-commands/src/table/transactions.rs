@@ -1,7 +1,5 @@
 //! Declares the commands of transactions. The session queues the commands between MULTI and EXEC, and a batch runs them.
 
-use kvs_engine::version_of;
-
 use crate::args::{ALL_KEYS, Args};
 use crate::draft::Draft;
 use crate::host::Host;
@@ -35,7 +33,7 @@ fn watch(host: &dyn Host, args: Args) -> Result<Value> {
 pub(crate) fn versions(draft: &mut Draft, args: Args) -> Result<Value> {
     let mut versions = Vec::new();
     for key in args.keys() {
-        versions.push(version_of(draft.get(&key)?.as_ref()).to_string());
+        versions.push(draft.version(&key)?.to_string());
     }
     Ok(Value::Status(versions.join(" ").into()))
 }

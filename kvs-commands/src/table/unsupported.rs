@@ -6,10 +6,7 @@ type Advice = (&'static str, &'static str);
 
 /// The unsupported commands. Each row lists lower-case command names, separated by spaces.
 const GROUPS: &[Advice] = &[
-    (
-        "hexpire hpexpire hexpireat hpexpireat httl hpttl hexpiretime hpexpiretime hpersist hgetex hsetex",
-        "fields do not expire: let the whole hash expire, or store each field as a key",
-    ),
+    ("digest", "compare the value itself, with IFEQ or IFNE"),
     ("migrate", "use kvs-client export and kvs-client import"),
     (
         "save bgsave bgrewriteaof lastsave",

@@ -1,15 +1,18 @@
 //! Checks a collection or a trash record completely, for `verify` and `repair`. It reads each page once, except that
-//! both trees of a sorted set read a long member.
+//! both trees of a sorted set or a hash read a long name.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
 
 use super::groups::is_record;
+use super::label;
 use super::names::is_small;
 use super::order::Order;
 use super::pages::Pages;
 use super::sorted_set::trees_differ;
 use super::stream::unpack;
+use super::times::{TIMES_DIFFER, Times};
+use super::tree::Tree;
 use crate::draft::{Draft, Held, Source};
 use crate::error::Result;
 use crate::head::entry::{Entry, Item};
@@ -37,14 +40,24 @@ pub fn page_keys(source: &mut dyn Source, held: &Held, visit: &mut dyn FnMut(&[u
 }
 
 fn check_collection(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind) -> Result<()> {
-    let ([first, second], has_two_trees) = (&head.roots, matches!(kind, Kind::SortedSet | Kind::Stream));
-    if (first.is_empty() && kind != Kind::Stream) || (!second.is_empty() && !has_two_trees) {
+    let [first, second] = &head.roots;
+    if (first.is_empty() && kind != Kind::Stream)
+        || (!second.is_empty() && matches!(kind, Kind::List | Kind::Set))
+        || (head.field_times.is_some() && kind != Kind::Hash)
+    {
         return Err(walk.pages.damaged("the head does not match its type"));
     }
     let hasher = RandomState::new();
     let digest = check_tree(walk, head, kind, first_order(kind, first), &hasher)?;
     if kind == Kind::SortedSet && digest != check_tree(walk, head, kind, Order::Score, &hasher)? {
         return Err(trees_differ(&walk.pages));
+    }
+    if kind == Kind::Hash {
+        let digest_of_times = check_tree(walk, head, kind, Order::Score, &hasher)?;
+        let tree = Tree { pages: &mut walk.pages, root: &mut second.clone(), order: Order::Score };
+        if digest != digest_of_times || head.field_times != Times(tree).bounds(first.count())? {
+            return Err(walk.pages.damaged(TIMES_DIFFER));
+        }
     }
     if kind == Kind::Stream {
         check_tree(walk, head, kind, Order::Name, &hasher)?;
@@ -60,12 +73,15 @@ fn first_order(kind: Kind, root: &Node) -> Order {
     }
 }
 
-/// Checks the elements of one tree. Returns a digest of their names and scores that does not depend on their order.
+/// Checks the elements of one tree. Returns a digest of their names with their scores or times, in any order.
 fn check_tree(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind, order: Order, hasher: &RandomState) -> Result<u64> {
     let has_values = matches!(kind, Kind::Hash | Kind::SortedSet) && order != Order::Score || order == Order::Name;
     let (mut previous, mut small_names, mut digest) = (None, HashSet::new(), 0u64);
     walk.node(&head.roots[order.root()], Some(order), &mut |pages, entry, name| {
-        let number = order.number(entry.label).ok_or_else(|| pages.damaged("a label is damaged"))?;
+        let is_field = kind == Kind::Hash && order != Order::Score;
+        let (sort_key, time) = label::split(entry.label);
+        let number = order.number(sort_key).filter(|_| is_field || time.is_empty());
+        let number = number.ok_or_else(|| pages.damaged("a label is damaged"))?;
         let is_valid = match order {
             Order::Position => kind == Kind::List || small_names.insert(name.to_vec()),
             Order::Hash => number == u128::from(pages.hash(name)),
@@ -84,8 +100,10 @@ fn check_tree(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind, order: Order
             }
             previous = position;
         }
-        let score = entry.value.and_then(Item::inline).unwrap_or(entry.label);
-        digest = digest.wrapping_add(hasher.hash_one((entry.name.map(Item::shared), score)));
+        let score = if is_field { time.get(1..) } else { entry.value.and_then(Item::inline).or(Some(entry.label)) };
+        if let Some(score) = score {
+            digest = digest.wrapping_add(hasher.hash_one((entry.name.map(Item::shared), score)));
+        }
         Ok(())
     })?;
     Ok(digest)

@@ -1,13 +1,14 @@
 //! Defines `Names`, a tree of distinct names with optional values. It holds the fields of a hash, and the members of a
 //! set or a sorted set.
 //!
-//! The tree has two forms. While it needs no page, it is *small*: the elements have no labels, keep their order, and
-//! are searched one by one. Otherwise they are sorted by the hash of their name, which is also the cursor of a scan. A
-//! collection keeps the key of its hash function, so a cursor stays valid when the form changes.
+//! The tree has two forms. While it needs no page, it is *small*: the labels have no hashes, and the elements keep their
+//! order and are searched one by one. Otherwise they are sorted by the hash of their name, which is also the cursor of
+//! a scan. A collection keeps the key of its hash function, so a cursor stays valid when the form changes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use super::label;
 use super::opened::{Opened, result_bytes};
 use super::order::Order;
 use super::pages::{MAX_INLINE_BYTES, Pages};
@@ -109,14 +110,26 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
     /// Changes the value of an element.
     pub(super) fn set_value(&mut self, element: &Element, value: &[u8]) -> Result<()> {
         let old = element.entry();
-        let entry = Entry { value: Some(self.tree.pages.store(value)?), ..old };
+        let value = Some(self.tree.pages.store(value)?);
+        self.replace(element.rank, old, Entry { value, ..old })
+    }
+
+    /// Changes the time in the label of an element.
+    pub(super) fn set_time(&mut self, element: &Element, time: Option<u64>) -> Result<()> {
+        let old = element.entry();
+        self.replace(element.rank, old, Entry { label: &label::with_time(old.label, time), ..old })
+    }
+
+    #[inline]
+    fn replace(&mut self, rank: u64, old: Entry<'_>, entry: Entry<'_>) -> Result<()> {
         if self.is_small() && !self.fits(Some(old), entry) {
             self.sort_by_hash()?;
             let name = self.tree.pages.load(old.name)?;
             let sorted = self.find(&name)?.map_err(|_| self.tree.pages.damaged("a name is missing"))?;
-            return self.tree.replace(sorted.rank, Entry { label: sorted.entry().label, ..entry });
+            let label = label::with_time(sorted.entry().label, label::time_of(entry.label));
+            return self.tree.replace(sorted.rank, Entry { label: &label, ..entry });
         }
-        self.tree.replace(element.rank, entry)?;
+        self.tree.replace(rank, entry)?;
         self.shrink();
         Ok(())
     }
@@ -194,8 +207,11 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
             elements.push((hex_digits(pages.hash(&name)), name, entry));
         }
         elements.sort_unstable_by(|left, right| (&left.0, &left.1).cmp(&(&right.0, &right.1)));
-        let sorted = elements.iter().map(|(label, _, entry)| Entry { label, ..*entry });
-        **root = Arc::new(Node::new(0, sorted));
+        let mut sorted = Node::default();
+        for (hash, _, entry) in elements {
+            sorted.push(Entry { label: &[&hash[..], entry.label].concat(), ..entry });
+        }
+        **root = Arc::new(sorted);
         Ok(())
     }
 
@@ -203,7 +219,8 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
     fn shrink(&mut self) {
         let root = &mut *self.tree.root;
         if root.is_leaf() && !is_small(root) && root.first_page().is_none() {
-            let mut entries: Vec<_> = root.entries().map(|entry| Entry { label: b"", ..entry }).collect();
+            let mut entries: Vec<_> =
+                root.entries().map(|entry| Entry { label: label::split(entry.label).1, ..entry }).collect();
             entries.sort_by_cached_key(|entry| parse_integer(entry.name?.inline()?));
             *root = Arc::new(Node::new(0, entries));
         }
@@ -212,5 +229,5 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
 
 /// Whether the tree of names with this root has the small form.
 pub(super) fn is_small(root: &Node) -> bool {
-    root.is_leaf() && Parser(root.text_from(0)).label().is_none_or(<[u8]>::is_empty)
+    root.is_leaf() && Parser(root.text_from(0)).label().is_none_or(|label| matches!(label, [] | [b'@', ..]))
 }

@@ -25,7 +25,7 @@ const ITEM_MEMORY_BYTES: usize = 64;
 pub(super) struct Opened<'a, 's> {
     pub(super) pages: Pages<'a, 's>,
     pub(super) head: Head,
-    key: Vec<u8>,
+    pub(super) key: Vec<u8>,
     kind: Kind,
     expires_at: Option<u64>,
     exists: bool,

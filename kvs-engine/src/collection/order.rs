@@ -1,6 +1,7 @@
 //! Defines `Order`, the way in which a tree sorts its elements. A sorted tree compares their labels as numbers, and
 //! then their names as bytes.
 
+use super::label;
 use crate::head::entry::{Entry, Item, Parser};
 use crate::head::node::Node;
 use crate::head::{parse_hex, parse_hex_digits, parse_stream_id};
@@ -15,6 +16,7 @@ pub(super) enum Order {
     Position,
     /// The keyed hash of the name.
     Hash,
+    /// The score of a member, or the time at which a field expires.
     Score,
     StreamId,
     /// The elements have no labels, and are sorted by their names.
@@ -31,7 +33,7 @@ impl Order {
     pub(super) fn number(self, label: &[u8]) -> Option<u128> {
         match self {
             Self::Position | Self::Name => label.is_empty().then_some(0),
-            Self::Hash => parse_hex(label),
+            Self::Hash => parse_hex(label::split(label).0),
             Self::Score => parse_score(label).map(score_number),
             Self::StreamId => parse_stream_id(label),
         }

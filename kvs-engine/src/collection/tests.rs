@@ -3,6 +3,7 @@
 mod bulk;
 mod costs;
 mod damage;
+mod field_times;
 mod groups;
 mod journals;
 mod models;

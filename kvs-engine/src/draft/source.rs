@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use crate::error::{Error, Result};
+use crate::head::field_times::{self, FieldTimes};
 use crate::kind::Kind;
 use crate::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
 
@@ -11,7 +12,7 @@ use crate::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Held {
-    /// The value; empty if the reader did not request it.
+    /// The value. It may be empty if the reader did not request it, unless it has [`FieldTimes`].
     pub value: Vec<u8>,
     /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub expires_at: Option<u64>,
@@ -32,10 +33,40 @@ impl Held {
         Self { value, expires_at, kind }
     }
 
-    /// A copy, without the value unless `wants_value` is set.
+    /// A copy, as [`Source::read`] returns it.
     #[must_use]
     pub fn copy(&self, wants_value: bool) -> Self {
-        Self { value: if wants_value { self.value.clone() } else { Vec::new() }, ..*self }
+        let has_value = wants_value || self.field_times().is_some();
+        Self { value: if has_value { self.value.clone() } else { Vec::new() }, ..*self }
+    }
+
+    #[inline]
+    pub(crate) fn field_times(&self) -> Option<FieldTimes> {
+        FieldTimes::of(self.kind, &self.value)
+    }
+
+    /// When the key or the first of its fields expires.
+    #[inline]
+    #[must_use]
+    pub fn first_expiry(&self) -> Option<u64> {
+        field_times::first_expiry(self.expires_at, self.field_times())
+    }
+
+    /// When the key or the last of its fields expires.
+    #[inline]
+    #[must_use]
+    pub fn ends_at(&self) -> Option<u64> {
+        field_times::ends_at(self.expires_at, self.field_times())
+    }
+
+    /// Whether the key, or each of its fields, has expired.
+    #[inline]
+    pub(crate) fn has_ended(&self, now: u64) -> bool {
+        self.ends_at().is_some_and(|at| at <= now)
+    }
+
+    pub(crate) fn has_expired_fields(&self, now: u64) -> bool {
+        self.field_times().is_some_and(|times| times.first <= now)
     }
 
     pub(crate) fn is_expired(&self, now: u64) -> bool {
@@ -51,7 +82,7 @@ pub type KeyPage = (Vec<Vec<u8>>, u64);
 
 /// The keys that a draft reads.
 pub trait Source {
-    /// Reads a key, even if it has expired. May leave out the value unless `wants_value` is set.
+    /// Reads a key, even if it has expired. May leave out the [value](Held::value) unless `wants_value` is set.
     ///
     /// # Errors
     /// [`Error::Corruption`] and I/O errors.

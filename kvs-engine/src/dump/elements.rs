@@ -56,8 +56,12 @@ pub(crate) fn collection_line(draft: &mut Draft<'_>, key: &[u8], first: u64) -> 
         Kind::String => return Err(WRONG_TYPE),
         Kind::Hash => {
             let mut hash = Hash::open(draft, key)?;
-            let pair = |(field, value)| json!([bytes(field), bytes(value)]);
-            append_elements(&mut text, first..hash.len(), |ranks| hash.range(ranks), pair)?
+            let field = |field| match field {
+                Some(((name, value), None)) => json!([bytes(name), bytes(value)]),
+                Some(((name, value), Some::<u64>(time))) => json!([bytes(name), bytes(value), time]),
+                None => Value::Null,
+            };
+            append_elements(&mut text, first..hash.ranks().end, |ranks| hash.range_with_times(ranks), field)?
         }
         Kind::List => {
             let mut list = List::open(draft, key)?;
@@ -101,6 +105,7 @@ pub(crate) fn collection_line(draft: &mut Draft<'_>, key: &[u8], first: u64) -> 
 }
 
 /// Appends the elements at `ranks` until the line is full, and closes the array. Returns the first rank that is left.
+/// Leaves out an element whose JSON is `null`.
 fn append_elements<T>(
     text: &mut Vec<u8>,
     ranks: Range<u64>,
@@ -114,9 +119,13 @@ fn append_elements<T>(
             Err(Error::TooLarge { .. }) if count > 1 => break,
             elements => elements?,
         };
-        for element in elements {
-            let json = to_json(element).to_string();
-            if rank > ranks.start {
+        for element in elements.into_iter().map(&to_json) {
+            if element.is_null() {
+                rank += 1;
+                continue;
+            }
+            let json = element.to_string();
+            if text.len() > start {
                 if text.len() - start + json.len() >= LINE_BYTES {
                     break 'line;
                 }

@@ -3,10 +3,10 @@
 //!
 //! | part | meaning |
 //! |---|---|
-//! | `#<label>` | the hash, score or stream id by which the tree is sorted |
+//! | `#<label>` | the hash, score or stream id by which the tree is sorted; `@<time>` follows if a field expires |
 //! | `<length>:<bytes>` | a name or a value |
 //! | `<length>@<page>` | a name or a value in a page of its own |
-//! | `<length>&<page>` | a name in a page that belongs to an entry of the other tree of a sorted set |
+//! | `<length>&<page>` | a name in a page that belongs to an entry of the collection's other tree |
 //! | `<count>/<page>` | a child, and the number of elements below it |
 
 /// The maximum number of digits in a number, so that the sum of two numbers can't overflow.

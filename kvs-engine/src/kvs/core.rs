@@ -106,6 +106,7 @@ impl Core {
             updater: updater.clone(),
             background: Arc::clone(&background),
             replicate: options.remove_expired.clone(),
+            replicate_trim: options.replicate_trim.clone(),
         };
         let checkpointer = Checkpointer {
             index: Arc::clone(&index),

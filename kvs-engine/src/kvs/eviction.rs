@@ -206,7 +206,8 @@ impl<'a> Evictor<'a> {
         self.remover.await_removal(|completion| match &self.headroom.cache.replicate {
             Some(replicate) => replicate(keys, completion),
             None => self.remover.updater.run(Work::Program(Box::new(keys)), completion),
-        })
+        })?;
+        Ok(())
     }
 }
 

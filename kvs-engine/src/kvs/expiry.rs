@@ -6,6 +6,9 @@
 //! keys expires. It searches the segment again once a quarter of the remaining expiring keys have expired. Searches are
 //! spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
 //!
+//! The same search finds the hashes with expired fields, and runs a [`Trim`] for them. That writes a new head, whose
+//! segment is then searched when the next field expires.
+//!
 //! Invariant: a search waits for each small batch of removals, so a client's request queues behind at most one.
 
 use std::sync::mpsc;
@@ -15,13 +18,15 @@ use super::background::Background;
 use super::read::Reader;
 use super::record::{self, Part};
 use super::update::Updater;
+use crate::collection::Trim;
 use crate::completion::Completion;
+use crate::draft::version_of;
 use crate::error::{Error, Result};
 use crate::log::format::group;
 use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
-use crate::operation::Operation;
-use crate::options::RemoveExpired;
+use crate::operation::{Operation, Outcome};
+use crate::options::{RemoveExpired, ReplicateTrim};
 use crate::round::Work;
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
@@ -34,6 +39,8 @@ const PAUSE_FACTOR_BEHIND: u32 = 1;
 /// A segment is searched again when `1 / EXPIRED_SHARE` of its expiring keys have expired. Searching at every expiry
 /// would mean reading some segments continuously.
 const EXPIRED_SHARE: usize = 4;
+/// The expired fields of a hash wait at most this long for that share, in milliseconds.
+const MAX_TRIM_DELAY_MS: u64 = 30_000;
 /// The delay before an incomplete search of a segment is repeated, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 /// The delay before a damaged segment is searched again, in milliseconds.
@@ -44,7 +51,7 @@ pub(super) const KEYS_AT_ONCE: usize = 250;
 const MAX_REMOVAL_TIME: Duration = Duration::from_secs(2);
 /// How often a wait for removals checks whether the store is closing.
 const CLOSE_CHECK: Duration = Duration::from_millis(20);
-/// The time limit of one search. It is checked between segments.
+/// The time limit of one search. It is checked between segments, and between trims.
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct ExpiryRemover {
@@ -53,6 +60,7 @@ pub(super) struct ExpiryRemover {
     pub(super) background: Arc<Background>,
     /// See [`Options::remove_expired`](crate::Options::remove_expired).
     pub(super) replicate: Option<RemoveExpired>,
+    pub(super) replicate_trim: Option<ReplicateTrim>,
 }
 
 impl ExpiryRemover {
@@ -108,27 +116,72 @@ impl ExpiryRemover {
         if segment.written.load(Ordering::Acquire) < appended {
             self.reader.log.commit.commit();
         }
-        let (mut expired, mut later) = (Vec::new(), Vec::new());
+        let mut expired = Vec::new();
+        let mut hashes = Vec::new();
+        let mut later = Vec::new();
+        let mut next_trim = u64::MAX;
         let remove = |keys: Vec<Vec<u8>>| {
             let reads = Operation::all(keys.into_iter().map(|key| Operation::Get { key }));
-            self.await_removal(|completion| self.read_and_remove_expired(reads, completion))
+            self.await_removal(|completion| self.read_and_remove_expired(reads, completion)).map(drop)
         };
-        let collect = |part: Part<'_>, _, _| {
-            match part.element.expires_at.filter(|at| *at > now) {
-                Some(at) => later.push(at),
-                None => expired.push(part.key.into_owned()),
+        let collect = |Part { key, element }: Part<'_>, _, _| {
+            if let Some(at) = element.first_expiry().filter(|at| *at > now) {
+                later.push(at);
+                next_trim = element.field_times().map_or(next_trim, |times| next_trim.min(times.first));
+            } else if element.ends_at().is_some_and(|at| at <= now) {
+                expired.push(key.into_owned());
+            } else {
+                hashes.push(key.into_owned());
             }
             if expired.len() < KEYS_AT_ONCE { Ok(()) } else { remove(std::mem::take(&mut expired)) }
         };
-        let end = self.search(segment, |part| part.element.expires_at.is_some(), collect)?;
+        let end = self.search(segment, |part| part.element.first_expiry().is_some(), collect)?;
         if !expired.is_empty() {
             remove(expired)?;
         }
-        if end < appended || self.reader.log.space.refuses_removals() {
+        let are_trimmed = self.trim_all(&hashes)?;
+        if !are_trimmed || end < appended || self.reader.log.space.refuses_removals() {
             return Ok(now.saturating_add(RETRY_MS));
         }
         let place = later.len() / EXPIRED_SHARE;
-        Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
+        let next_share = if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 };
+        Ok(next_share.min(next_trim.saturating_add(MAX_TRIM_DELAY_MS)))
+    }
+
+    /// Removes the expired fields of these hashes. Returns `false` if the time of a search was not enough.
+    fn trim_all(&self, hashes: &[Vec<u8>]) -> Result<bool> {
+        let began = Instant::now();
+        let mut batches = hashes.chunks(Trim::MAX_KEYS).peekable();
+        while let Some(keys) = batches.peek() {
+            if began.elapsed() > MAX_SEARCH_TIME {
+                return Ok(false);
+            }
+            self.background.check_open()?;
+            if self.await_removal(|completion| self.trim(keys, completion))? != Trim::UNFINISHED {
+                batches.next();
+            }
+        }
+        Ok(true)
+    }
+
+    fn trim(&self, keys: &[Vec<u8>], completion: Completion) {
+        let trim = Trim(keys.to_vec());
+        match (&self.replicate_trim, &self.replicate) {
+            (Some(replicate), _) => replicate(trim, completion),
+            (None, Some(_)) => completion.complete(Ok(Outcome::Done)),
+            (None, None) => self.updater.run(Work::Program(Box::new(trim)), completion),
+        }
+    }
+
+    /// Like [`trimmed_version`](crate::collection::trimmed_version), without a draft for other keys than such hashes.
+    pub(super) fn trimmed_version(&self, key: &[u8]) -> Result<u64> {
+        let mut held = self.reader.unexpired(key)?;
+        if held.as_ref().is_some_and(|held| held.has_expired_fields(self.reader.clock.now())) {
+            self.trim(&[key.to_vec()], Completion::call(drop));
+            self.reader.log.commit.request_commit();
+            held = self.reader.unexpired(key)?;
+        }
+        Ok(version_of(held.as_ref()))
     }
 
     /// Passes the wanted live records of a segment to `visit`, each with its offset and sequence. Returns the offset at
@@ -170,13 +223,13 @@ impl ExpiryRemover {
     }
 
     /// Calls `begin`, which must begin a batch of removals, and waits for that batch.
-    pub(super) fn await_removal(&self, begin: impl FnOnce(Completion)) -> Result<()> {
+    pub(super) fn await_removal(&self, begin: impl FnOnce(Completion)) -> Result<Outcome> {
         let ((sender, done), began) = (mpsc::channel(), Instant::now());
         begin(Completion::call(move |result| drop(sender.send(result))));
         self.reader.log.commit.request_commit();
         while began.elapsed() < MAX_REMOVAL_TIME {
             match done.recv_timeout(CLOSE_CHECK) {
-                Ok(result) => return result.map(drop),
+                Ok(result) => return result,
                 Err(_) => self.background.check_open()?,
             }
         }

@@ -29,7 +29,8 @@ use crate::feed::Feed;
 use crate::head::{has_groups, has_journal};
 use crate::kind::Kind;
 use crate::log::format::{
-    COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION, JOURNAL_VERSION, SHARDS_VERSION,
+    COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, FIELD_TIMES_VERSION, GROUPS_VERSION, JOURNAL_VERSION,
+    SHARDS_VERSION,
 };
 use crate::log::space::Purpose;
 use crate::moving::SHARD_KEY;
@@ -122,6 +123,7 @@ impl Writer {
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
         let version = match space_of(write.key) {
             _ if write.value.is_none() => return Ok(()),
+            _ if write.field_times().is_some() => FIELD_TIMES_VERSION,
             _ if write.kind != Kind::String && write.value.is_some_and(has_journal) => JOURNAL_VERSION,
             _ if write.kind == Kind::Stream && write.value.is_some_and(has_groups) => GROUPS_VERSION,
             space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
@@ -169,7 +171,7 @@ impl Writer {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let placed = self.reader.log.commit.append(payload, purpose, |_| response())?;
         let new = write.value.map(|_| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
-        if let Some(at) = write.expires_at {
+        if let Some(at) = write.first_expiry() {
             placed.segment.first_expiry.fetch_min(at, Ordering::Release);
         }
         self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
@@ -212,13 +214,13 @@ impl Writer {
             let alone = line.len() == 1;
             let sets = batch.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();
             for place in line.clone() {
-                let Write { value, expires_at, .. } = batch.writes[place];
+                let write = &batch.writes[place];
                 let bytes = match alone {
                     true => placed.bytes,
                     false => record::counted_bytes(batch.elements[place].len(), Some(sets)),
                 };
-                let new = value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
-                if let Some(at) = expires_at {
+                let new = write.value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
+                if let Some(at) = write.first_expiry() {
                     placed.segment.first_expiry.fetch_min(at, Ordering::Release);
                 }
                 let Found { hash, place: old, .. } = found[place];

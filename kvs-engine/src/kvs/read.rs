@@ -11,7 +11,7 @@ use super::location::Location;
 use super::record::{self, Part, RecordError, Text};
 use super::response::StoreLog;
 use crate::clock::Clock;
-use crate::draft::{Held, version_of};
+use crate::draft::Held;
 use crate::error::Result;
 use crate::kind::{Kind, WRONG_TYPE};
 use crate::log::format::frame::{self, Line};
@@ -87,10 +87,10 @@ impl Found {
         self.held.as_ref().is_some_and(|held| held.kind != Kind::String)
     }
 
-    /// Whether the key has a record that has expired.
+    /// Whether the key has a record that has expired, or whose fields all have.
     pub(super) fn is_expired(&self, clock: &Clock) -> bool {
         // Read the clock only for keys that expire.
-        self.held.as_ref().and_then(|held| held.expires_at).is_some_and(|at| at <= clock.now())
+        self.held.as_ref().and_then(Held::ends_at).is_some_and(|at| at <= clock.now())
     }
 }
 
@@ -175,7 +175,8 @@ impl Reader {
         let mut buffer = SPARE.take();
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
-            let value = element.value.filter(|_| wants_value).map(Text::to_bytes).transpose()?;
+            let needs_value = wants_value || element.field_times().is_some();
+            let value = element.value.filter(|_| needs_value).map(Text::to_bytes).transpose()?;
             let held = Held::of_kind(element.kind, value.map(Cow::into_owned).unwrap_or_default(), element.expires_at);
             Ok(Some((line.sequence, held)))
         })?;
@@ -201,11 +202,11 @@ impl Reader {
         Ok(Some((Ok(Outcome::Value(found.held.map(|held| held.value))), found.sequence)))
     }
 
-    /// See [`KvsEngine::version`](crate::KvsEngine::version).
-    pub(super) fn version(&self, key: &[u8]) -> Result<u64> {
+    /// The value and expiry of a key, unless it has expired.
+    pub(super) fn unexpired(&self, key: &[u8]) -> Result<Option<Held>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.clock);
-        Ok(version_of(found.held.as_ref().filter(|_| !is_expired)))
+        Ok(found.held.filter(|_| !is_expired))
     }
 
     /// Reads the line at a location, verifies the line and passes it to `parse`. The line is read into `buffer`, unless

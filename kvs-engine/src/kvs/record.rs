@@ -17,6 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::draft::Change;
+use crate::head::field_times::{self, FieldTimes};
 use crate::kind::Kind;
 use crate::limits::MAX_BATCH_OPERATIONS;
 use crate::log::format::frame::OVERHEAD_BYTES;
@@ -51,6 +52,17 @@ impl<'a> Write<'a> {
     /// The set of a string that never expires, or a removal.
     pub(crate) fn plain(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
         Self { key, value, expires_at: None, kind: Kind::String }
+    }
+
+    #[inline]
+    pub(crate) fn field_times(&self) -> Option<FieldTimes> {
+        FieldTimes::of(self.kind, self.value?)
+    }
+
+    /// See [`field_times::first_expiry`].
+    #[inline]
+    pub(crate) fn first_expiry(&self) -> Option<u64> {
+        field_times::first_expiry(self.expires_at, self.field_times())
     }
 }
 

@@ -3,8 +3,7 @@
 
 use super::index::{KeyHash, shards_of};
 use super::read::{Reader, part_with_hash};
-use crate::database::{DATABASES, DatabaseStats};
-use crate::kind::Kind;
+use crate::database::{DATABASES, DatabaseStats, SampledKey};
 
 /// The largest sample of a database. The estimated share of expiring keys is then usually within 6 percentage points.
 const SAMPLE_KEYS: usize = 256;
@@ -22,7 +21,7 @@ pub(super) fn database_stats(reader: &Reader) -> Vec<DatabaseStats> {
 }
 
 /// The types and expiry times of a sample. Leaves out unreadable records; a request for their keys reports the error.
-fn sample_of(reader: &Reader, database: u8) -> Vec<(Kind, Option<u64>)> {
+fn sample_of(reader: &Reader, database: u8) -> Vec<SampledKey> {
     let (mut sample, mut buffer) = (Vec::new(), Vec::new());
     let (mut keys, mut bytes) = (0, 0);
     for number in shards_of(database.into()) {
@@ -34,7 +33,8 @@ fn sample_of(reader: &Reader, database: u8) -> Vec<(Kind, Option<u64>)> {
         for (bits, place) in entries {
             sample.extend(reader.with_line(&view, place, &mut buffer, |line| {
                 let element = part_with_hash(&reader.index, line.payload, KeyHash::at(number, bits))?.element;
-                Ok((element.kind, element.expires_at))
+                let has_field_times = element.field_times().is_some();
+                Ok(SampledKey { kind: element.kind, expires_at: element.expires_at, has_field_times })
             }));
             (keys, bytes) = (keys + 1, bytes + place.charge_bytes());
             if keys == SAMPLE_KEYS || bytes >= SAMPLE_BYTES {

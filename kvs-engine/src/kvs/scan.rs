@@ -86,9 +86,9 @@ fn read_page(
             let mut entries = Vec::new();
             for (_, place) in group {
                 let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
-                let Some((written, entry, kind)) = read else { continue };
+                let Some(Scanned { sequence: written, entry, kind, ends_at }) = read else { continue };
                 sequence = sequence.max(written);
-                match expired.as_mut().filter(|_| entry.expires_at.is_some_and(|at| at <= reader.clock.now())) {
+                match expired.as_mut().filter(|_| ends_at.is_some_and(|at| at <= reader.clock.now())) {
                     Some(expired) => expired.push(entry.key),
                     None => entries.push((entry, kind)),
                 }
@@ -119,7 +119,7 @@ pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
         let (view, mut buffer) = (reader.log.segments.view(), Vec::new());
         places.into_iter().filter_map(move |(bits, place)| {
             let read = read_entry(reader, KeyHash::at(shard, bits), place, &view, scan, &mut buffer);
-            read.map(|found| found.map(|(_, entry, _)| entry.key)).transpose()
+            read.map(|found| found.map(|scanned| scanned.entry.key)).transpose()
         })
     }))
 }
@@ -134,8 +134,16 @@ fn begin_of_cursor(index: &Index, cursor: &Cursor, shards: usize) -> Result<(usi
     if usize::from(shard) < shards { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
 }
 
-/// Reads the record of an index entry. Returns the record's sequence, an `Entry` for the page and the type, if the
-/// key has the scan's prefix.
+/// A record that a scan has read.
+struct Scanned {
+    sequence: u64,
+    entry: Entry,
+    kind: Kind,
+    /// When the key or the last of its fields expires.
+    ends_at: Option<u64>,
+}
+
+/// Reads the record of an index entry; `None` unless its key has the scan's prefix.
 fn read_entry(
     reader: &Reader,
     hash: KeyHash,
@@ -143,7 +151,7 @@ fn read_entry(
     view: &View,
     scan: &Scan,
     buffer: &mut Vec<u8>,
-) -> Result<Option<(u64, Entry, Kind)>> {
+) -> Result<Option<Scanned>> {
     reader.with_line(view, place, buffer, |line| {
         let part = part_with_hash(&reader.index, line.payload, hash)?;
         if !part.sets() || !part.key.starts_with(&scan.prefix) {
@@ -152,8 +160,9 @@ fn read_entry(
         let kind = part.element.kind;
         let value =
             part.element.value.filter(|_| scan.values && kind == Kind::String).map(Text::to_bytes).transpose()?;
-        let (key, expires_at) = (part.key.into_owned(), part.element.expires_at);
-        Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at }, kind)))
+        let expires_at = part.element.expires_at;
+        let entry = Entry { key: part.key.into_owned(), value: value.map(Cow::into_owned), expires_at };
+        Ok(Some(Scanned { sequence: line.sequence, entry, kind, ends_at: part.element.ends_at() }))
     })
 }
 

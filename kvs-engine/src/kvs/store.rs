@@ -258,6 +258,25 @@ impl KvStore {
         self.core().reader.log.segments.may_have_collections()
     }
 
+    /// Whether a field of a hash has ever had a time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_have_field_times(&self) -> bool {
+        self.core().reader.log.segments.may_have_field_times()
+    }
+
+    /// When a key of [`scan_stored`](Self::scan_stored) expires, or the last of its fields.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    #[doc(hidden)]
+    pub fn ends_at(&self, entry: &crate::scan::Entry) -> Result<Option<u64>> {
+        if !self.may_have_field_times() {
+            return Ok(entry.expires_at);
+        }
+        Ok(self.read(&entry.key, false)?.and_then(|held| held.ends_at()))
+    }
+
     /// Reads one page of a scan from these spaces of the index.
     fn scan_spaces(&self, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
         let core = self.core();
@@ -519,7 +538,7 @@ impl KvsEngine for KvStore {
         let core = self.core();
         core.background.check_open()?;
         core.updater.limits.check_key(key)?;
-        core.reader.version(key)
+        core.remover.trimmed_version(key)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

@@ -22,6 +22,7 @@ use crate::announce::announce;
 use crate::completion::Completion;
 use crate::draft::{Change, Draft, KnownSource, Listed, Paged, Writing};
 use crate::error::{Error, Result};
+use crate::expired_fields::reports_expiry;
 use crate::feed::Event;
 use crate::limits::Limits;
 use crate::log::commit::run_callback;
@@ -134,7 +135,9 @@ impl Updater {
         let mut response = |is_written: bool| {
             let (ran, history) = unanswered.take().expect(PENDING);
             let mut events = history.into_feed_events(feed.wants_strings());
-            events.retain(|event| is_written || matches!(event, Event::Message { .. }));
+            events.retain(|event| {
+                is_written || matches!(event, Event::Message { channel, .. } if !reports_expiry(channel))
+            });
             let (completion, result) = answer_all(ran, waiting.drain(..count).map(|(_, completion)| completion));
             let (completion, result) = announce(feed, events, completion, result);
             PendingResponse { completion, result, requests: count as u64 }
@@ -206,7 +209,7 @@ impl Updater {
     }
 
     /// Appends the changes as one batch, and returns whether there was anything to append. Only then it has called
-    /// `response`. Unless `is_changed` is set, the changes only remove expired keys.
+    /// `response`. Unless `is_changed` is set, the changes only remove expired keys and fields.
     fn write(
         &self,
         changes: &[impl Borrow<Change>],

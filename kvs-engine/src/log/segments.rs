@@ -33,7 +33,7 @@ use rustix::fs::fstat;
 
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, SegmentEntry};
-use crate::log::format::{COLLECTIONS_VERSION, EXPIRY_VERSION, name_of};
+use crate::log::format::{COLLECTIONS_VERSION, EXPIRY_VERSION, FIELD_TIMES_VERSION, name_of};
 use crate::log::preallocation::Preallocation;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -155,6 +155,11 @@ impl SegmentManager {
     /// Whether the log may contain the heads or pages of collections.
     pub(crate) fn may_have_collections(&self) -> bool {
         self.version.load(Ordering::Acquire) >= COLLECTIONS_VERSION
+    }
+
+    /// Whether the log may contain hashes with fields that expire.
+    pub(crate) fn may_have_field_times(&self) -> bool {
+        self.version.load(Ordering::Acquire) >= FIELD_TIMES_VERSION
     }
 
     /// Raises the format version to at least `version`, durably.

@@ -25,7 +25,7 @@ pub(super) fn drop_broken(salvage: &mut Salvage, storage: &dyn Storage) -> Resul
         if let Some(id) = id_of(&head) {
             owners.entry(id).or_insert_with(|| key.clone());
         }
-        if head.is_expired(now) {
+        if head.has_ended(now) {
             dropped.push(key.clone());
         } else if let Some(reason) = ownership.claim(&mut source, &head)? {
             let finding = Finding::of_broken_collection(&storage.path(""), key, head.kind, &reason);

@@ -20,13 +20,14 @@ use ::sled::IVec;
 use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
-use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, GROUPS_MARKER, Marker};
+use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, FIELD_TIMES_MARKER, GROUPS_MARKER, Marker};
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
 use crate::announce::announce;
+use crate::collection::Trim;
 use crate::completion::Completion;
 use crate::database::{PAGES, TRASH, is_internal, split, stored_key};
-use crate::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed};
+use crate::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::head::has_groups;
@@ -40,6 +41,8 @@ use crate::stats::observe;
 /// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
 /// keys.
 const EXPIRY_TREE: &str = "expiry";
+/// The name of the tree with the time at which the first field of each hash expires.
+const FIELD_EXPIRY_TREE: &str = "field-expiry";
 /// The name of the tree with the types of collections.
 const TYPE_TREE: &str = "types";
 
@@ -52,6 +55,10 @@ pub(super) struct Database {
     pub(super) expiry: ::sled::Tree,
     /// Whether `expiry` may have entries.
     has_expiry: AtomicBool,
+    /// Like `expiry`, for the first field of each hash that expires.
+    pub(super) field_expiry: ::sled::Tree,
+    /// Whether `field_expiry` may have entries.
+    has_field_expiry: AtomicBool,
     /// Maps the keys of collections to the names of their types.
     types: ::sled::Tree,
     /// Whether `types` may have entries.
@@ -59,6 +66,7 @@ pub(super) struct Database {
     databases_marker: Marker,
     collections_marker: Marker,
     groups_marker: Marker,
+    field_times_marker: Marker,
     pub(super) feed: Arc<Feed>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
@@ -71,6 +79,7 @@ impl Database {
     pub(super) fn open(dir: &Path, options: Options, lock: Box<dyn Send + Sync>) -> Result<Self> {
         let db = open_sled(dir, options.sled_cache_bytes)?;
         let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
+        let field_expiry = db.open_tree(FIELD_EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
         let types = db.open_tree(TYPE_TREE).map_err(|error| from_sled(dir, error))?;
         Ok(Self {
             dir: dir.to_owned(),
@@ -78,11 +87,14 @@ impl Database {
             db,
             has_expiry: AtomicBool::new(!expiry.is_empty()),
             expiry,
+            has_field_expiry: AtomicBool::new(!field_expiry.is_empty()),
+            field_expiry,
             has_types: AtomicBool::new(!types.is_empty()),
             types,
             databases_marker: Marker::new(DATABASES_MARKER),
             collections_marker: Marker::new(COLLECTIONS_MARKER),
             groups_marker: Marker::new(GROUPS_MARKER),
+            field_times_marker: Marker::new(FIELD_TIMES_MARKER),
             feed: Arc::default(),
             pending: PendingKeys::new(),
             queue: Arc::new(Queue::new()),
@@ -103,6 +115,17 @@ impl Database {
     /// Whether the store may have keys that expire.
     pub(super) fn has_expiry(&self) -> bool {
         self.has_expiry.load(Ordering::SeqCst)
+    }
+
+    /// Whether the store may have hashes with fields that expire.
+    pub(super) fn has_field_expiry(&self) -> bool {
+        self.has_field_expiry.load(Ordering::SeqCst)
+    }
+
+    /// See [`KvsEngine::count_hashes_with_times`](crate::KvsEngine::count_hashes_with_times).
+    pub(super) fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        let keys = self.field_expiry.scan_prefix(stored_key(database, b"")).keys();
+        self.guarded(|| keys.map(|key| Ok(u64::from(split(&key?).0 == database))).sum())
     }
 
     /// Calls sled and converts its errors. Fatal errors and panics of sled poison the store.
@@ -246,10 +269,26 @@ impl Database {
         Ok(None)
     }
 
+    /// Removes some expired fields of a hash, and returns whether it had any. Does not wait until that is durable.
+    pub(super) fn trim(&self, key: &[u8]) -> Result<bool> {
+        let first = self.guarded(|| self.field_expiry.get(key))?.and_then(|time| time_of(&time));
+        let has_expired = first.is_some_and(|first| first <= self.options.clock.now());
+        if has_expired {
+            self.run(&Trim(vec![key.to_vec()]), &mut Some(Completion::call(drop)))?;
+        }
+        Ok(has_expired)
+    }
+
+    /// See [`trimmed_version`](crate::collection::trimmed_version).
+    pub(super) fn trimmed_version(&self, key: &[u8]) -> Result<u64> {
+        self.trim(key)?;
+        Ok(version_of(self.unexpired(key)?.as_ref()))
+    }
+
     /// The value and expiry of a key, unless it has expired. Locks the key's shard.
-    pub(super) fn unexpired(&self, key: &[u8]) -> Result<Option<Held>> {
+    fn unexpired(&self, key: &[u8]) -> Result<Option<Held>> {
         let _shard = self.pending.lock(self.pending.hash(key));
-        Ok(self.held(key)?.filter(|held| !held.is_expired(self.options.clock.now())))
+        Ok(self.held(key)?.filter(|held| !held.has_ended(self.options.clock.now())))
     }
 
     /// The value, type and expiry of a key, even if it has expired. The caller must hold the lock that covers the key.
@@ -260,7 +299,7 @@ impl Database {
             false => Ok(None),
         };
         let time = get(&self.expiry, self.has_expiry())?;
-        let expires_at = time.and_then(|time| Some(u64::from_be_bytes(time[..].try_into().ok()?)));
+        let expires_at = time.and_then(|time| time_of(&time));
         let kind = get(&self.types, self.has_types())?.map_or(Some(Kind::String), |name| Kind::named(&name));
         let kind = kind.ok_or_else(|| Error::corrupt(self.dir.join("db"), "a key has an unknown type"))?;
         Ok(Some(Held::of_kind(kind, value.to_vec(), expires_at)))
@@ -278,6 +317,10 @@ impl Database {
             if held.kind == Kind::Stream && has_groups(&held.value) {
                 self.groups_marker.create(&self.dir)?;
             }
+            if held.field_times().is_some() {
+                self.field_times_marker.create(&self.dir)?;
+                self.has_field_expiry.store(true, Ordering::SeqCst);
+            }
             if held.expires_at.is_some() {
                 self.has_expiry.store(true, Ordering::SeqCst);
             }
@@ -293,7 +336,8 @@ impl Database {
             return self.guarded(|| self.db.apply_batch(batch));
         }
         self.guarded(|| {
-            let written = (&*self.db, &self.expiry, &self.types).transaction(|(values, expiry, types)| {
+            let trees = (&*self.db, &self.expiry, &self.field_expiry, &self.types);
+            let written = trees.transaction(|(values, expiry, field_expiry, types)| {
                 for (key, change) in writes {
                     match change {
                         Some(held) => values.insert(&key[..], &held.value[..])?,
@@ -306,6 +350,11 @@ impl Database {
                         Some(Held { expires_at: Some(at), .. }) => expiry.insert(&key[..], &at.to_be_bytes())?,
                         _ if self.has_expiry() => expiry.remove(&key[..])?,
                         _ => None,
+                    };
+                    match change.as_ref().and_then(Held::field_times) {
+                        Some(times) => field_expiry.insert(&key[..], &times.first.to_be_bytes())?,
+                        None if self.has_field_expiry() => field_expiry.remove(&key[..])?,
+                        None => None,
                     };
                     match change {
                         Some(held) if held.kind != Kind::String => types.insert(&key[..], held.kind.name())?,
@@ -332,6 +381,11 @@ impl Database {
         self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Read);
         Ok(None)
     }
+}
+
+/// The time in a value of the trees `expiry` and `field_expiry`.
+pub(super) fn time_of(value: &[u8]) -> Option<u64> {
+    value.try_into().ok().map(u64::from_be_bytes)
 }
 
 /// If a scan skips all keys with the same prefix as `key`, returns the lowest key above them.

@@ -3,12 +3,13 @@
 //!
 //! The engine stores the expiry time of each key in a separate sled tree. A thread scans this tree repeatedly. The
 //! thread pauses between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
+//! It scans the tree of the hashes with expiring fields in the same way.
 
 use std::sync::{PoisonError, RwLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::database::Database;
+use super::database::{Database, time_of};
 use crate::completion::Completion;
 use crate::operation::Operation;
 
@@ -26,15 +27,18 @@ const KEYS_AT_ONCE: usize = 100;
 
 /// The main loop of the expiry thread. Ends after the store is closed or poisoned.
 pub(super) fn run(database: &RwLock<Option<Database>>) {
-    let (mut pause, mut begin) = (PAUSE, None);
+    let mut pause = PAUSE;
+    let mut next_key = None;
+    let mut next_hash = None;
     loop {
         thread::sleep(pause);
         let began = Instant::now();
         let database = database.read().unwrap_or_else(PoisonError::into_inner);
         let Some(database) = database.as_ref().filter(|database| database.queue.check().is_ok()) else { return };
-        let has_removed = database.has_expiry() && remove_expired(database, &mut begin);
-        let factor = if has_removed { REMOVAL_PAUSE_FACTOR } else { PAUSE_FACTOR };
-        let shortest = if begin.is_some() { Duration::ZERO } else { PAUSE };
+        let has_removed = database.has_expiry() && remove_expired(database, &mut next_key);
+        let has_trimmed = database.has_field_expiry() && trim_hashes(database, &mut next_hash);
+        let factor = if has_removed || has_trimmed { REMOVAL_PAUSE_FACTOR } else { PAUSE_FACTOR };
+        let shortest = if next_key.is_some() || next_hash.is_some() { Duration::ZERO } else { PAUSE };
         pause = shortest.max(began.elapsed() * factor);
     }
 }
@@ -53,7 +57,7 @@ fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
             *begin = Some(key.to_vec());
             break;
         }
-        if <[u8; 8]>::try_from(&time[..]).is_ok_and(|time| u64::from_be_bytes(time) <= now) {
+        if time_of(&time).is_some_and(|time| time <= now) {
             reads.push(Operation::Get { key: key.to_vec() });
             has_expired = true;
         }
@@ -62,5 +66,24 @@ fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
         }
     }
     remove(reads);
+    has_expired
+}
+
+/// Like [`remove_expired`], for the fields of hashes.
+fn trim_hashes(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
+    let began = Instant::now();
+    let mut has_expired = false;
+    for key in database.field_expiry.range(begin.take().unwrap_or_default()..).keys().map_while(Result::ok) {
+        loop {
+            if began.elapsed() > MAX_SCAN_TIME {
+                *begin = Some(key.to_vec());
+                return has_expired;
+            }
+            match database.trim(&key) {
+                Ok(true) => has_expired = true,
+                Ok(false) | Err(_) => break,
+            }
+        }
+    }
     has_expired
 }

@@ -40,6 +40,8 @@ pub(super) const DATABASES_MARKER: &str = "needs-a-newer-version.log";
 pub(super) const COLLECTIONS_MARKER: &str = "collections-need-a-newer-version.log";
 /// The file that keeps programs without consumer groups from opening the store.
 pub(super) const GROUPS_MARKER: &str = "groups-need-a-newer-version.log";
+/// The file that keeps programs without the expiry of fields from opening the store.
+pub(super) const FIELD_TIMES_MARKER: &str = "expiring-fields-need-a-newer-version.log";
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
@@ -53,7 +55,9 @@ pub(super) trait Barrier: Send + 'static {
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
 pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
-    let is_marker = |name: &String| [DATABASES_MARKER, COLLECTIONS_MARKER, GROUPS_MARKER].contains(&name.as_str());
+    let is_marker = |name: &String| {
+        [DATABASES_MARKER, COLLECTIONS_MARKER, GROUPS_MARKER, FIELD_TIMES_MARKER].contains(&name.as_str())
+    };
     let Some(name) = sorted_names(storage)?.into_iter().filter(|name| !is_marker(name)).find(is_of_kvs) else {
         return Ok(());
     };

@@ -144,6 +144,10 @@ const PANELS: &[Panel] = &[
                 "max by (namespace, kvsstore) (rate(kvs_expired_keys_total{S}[R]))",
                 "expired: {{namespace}}/{{kvsstore}}",
             ),
+            (
+                "max by (namespace, kvsstore) (rate(kvs_expired_fields_total{S}[R]))",
+                "expired fields: {{namespace}}/{{kvsstore}}",
+            ),
         ],
         "Does the cache lose its keys before they expire?",
     ),

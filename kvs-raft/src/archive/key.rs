@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind};
 
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::collection::List;
+use kvs_engine::expired_fields::ENDED_HASH_CHANNEL;
 use kvs_engine::{Draft, Held, Kind, Limits, Step, text};
 
 use super::page::Line;
@@ -94,8 +95,8 @@ impl KeyFilter {
         }
         let Line { write } = serde_json::from_str(line).ok()?;
         let Some(batch) = write.filter(|batch| !batch.raw) else { return Some((0, changes)) };
-        let is_evicted =
-            |key: &[u8]| batch.messages.iter().any(|it| it.channel == EVICTED_CHANNEL && it.payload == key);
+        let is_reported =
+            |channel: &[u8], key: &[u8]| batch.messages.iter().any(|it| it.channel == channel && it.payload == key);
         for (index, text) in batch.operations.iter().enumerate().filter(|(_, it)| self.may_match(it.get())) {
             let element: Element = serde_json::from_str(text.get()).ok()?;
             let change = element.to_change().filter(|(key, _)| self.matches(key) && !element.is_silent());
@@ -106,7 +107,8 @@ impl KeyFilter {
             }
             let change = match held.filter(|held| held.expires_at.is_none_or(|at| at > batch.at)) {
                 None if has_expired => continue,
-                None if is_evicted(&key) => KeyChange::Evicted,
+                None if is_reported(EVICTED_CHANNEL, &key) => KeyChange::Evicted,
+                None if is_reported(ENDED_HASH_CHANNEL, &key) => KeyChange::Expired,
                 None => KeyChange::Removed,
                 Some(held) => {
                     let size = match element.into_step() {

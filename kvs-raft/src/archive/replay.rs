@@ -114,11 +114,12 @@ impl Replay {
         let mut totals = Replayed::default();
         loop {
             let (page, _) = self.store.scan_stored(&scan, false)?;
-            let of_clients = page.entries.iter().filter(|entry| !entry.key.starts_with(RESERVED_PREFIX));
-            let ends = of_clients.map(|entry| entry.expires_at.unwrap_or(u64::MAX));
-            for end in ends.filter(|end| *end > self.position.at) {
-                totals.keys += 1;
-                totals.expired_keys += u64::from(end <= now);
+            for entry in page.entries.iter().filter(|entry| !entry.key.starts_with(RESERVED_PREFIX)) {
+                let end = self.store.ends_at(entry)?.unwrap_or(u64::MAX);
+                if end > self.position.at {
+                    totals.keys += 1;
+                    totals.expired_keys += u64::from(end <= now);
+                }
             }
             let Some(next) = page.next else { return self.store.close().map(|()| totals) };
             scan.after = Some(next);

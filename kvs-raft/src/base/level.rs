@@ -12,11 +12,12 @@
 //! | 8 | forwarded programs name their client; `put` of a collection with a journal |
 //! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
 //! | 10 | reads without receipts; the leader counts subscribers, and lets blocked clients take turns; questions about clients |
+//! | 11 | `put` of a hash with fields that expire; the program `trim` |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 10;
+pub(crate) const LEVEL: u32 = 11;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -53,6 +54,8 @@ pub(crate) enum Feature {
     Collections,
     /// Consumer groups. Only the value of a stream shows them.
     Groups,
+    /// Fields that expire. Only the value of a hash shows them.
+    FieldTimes,
 }
 
 impl Feature {
@@ -69,6 +72,7 @@ impl Feature {
             Self::Databases => 3,
             Self::Collections => 4,
             Self::Groups => 6,
+            Self::FieldTimes => 11,
         }
     }
 
@@ -83,6 +87,9 @@ impl Feature {
             }
             Self::Groups => {
                 "a member of the store runs an older version, which has no consumer groups; upgrade all members"
+            }
+            Self::FieldTimes => {
+                "a member of the store runs an older version, in which fields can't expire; upgrade all members"
             }
         };
         Error::WrongValue { reason }
@@ -101,6 +108,10 @@ impl Feature {
             }
             Self::Groups => {
                 "the first consumer group needs every member of the store, and one does not respond; start that \
+                 member, or remove it from replication.members"
+            }
+            Self::FieldTimes => {
+                "the first field that expires needs every member of the store, and one does not respond; start that \
                  member, or remove it from replication.members"
             }
         };

@@ -56,7 +56,7 @@ impl Round {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
-        let may_use = [Feature::Databases, Feature::Collections, Feature::Groups]
+        let may_use = [Feature::Databases, Feature::Collections, Feature::Groups, Feature::FieldTimes]
             .map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
@@ -65,6 +65,9 @@ impl Round {
                 return space.clone();
             }
             request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
+            if request.has_field_times() {
+                (*may_use[Feature::FieldTimes as usize]).clone()?;
+            }
             if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }
         };
         let has_programs = || batch.requests().any(|work| matches!(work, Work::Program(_)));
@@ -137,7 +140,7 @@ fn lead_note(lead_ms: u64) -> Option<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Checks that the group may use a feature.
-fn check_levels(node: &Node, feature: Feature) -> Result<()> {
+pub(crate) fn check_levels(node: &Node, feature: Feature) -> Result<()> {
     let refusal = match node.group_level(feature.level()) {
         Some(level) if level >= feature.level() => return Ok(()),
         Some(_) => feature.old_member(),
@@ -150,6 +153,7 @@ fn check_levels(node: &Node, feature: Feature) -> Result<()> {
         Feature::Databases => store.may_have_collections() || has_databases(),
         Feature::Collections => store.may_have_collections(),
         Feature::Groups => false,
+        Feature::FieldTimes => store.may_have_field_times(),
     };
     if is_in_use { Ok(()) } else { Err(refusal) }
 }

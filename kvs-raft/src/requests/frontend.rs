@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, Operation, Outcome, Result, Work, Writing};
+use kvs_engine::{Completion, Error, Held, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX};
@@ -49,7 +49,7 @@ impl Frontend {
     }
 
     /// Runs a confirmed read on the store. Returns `None` if the read needs a round:
-    /// * one of its keys has expired by the end. Only a round can remove that key, and its pages may be gone already;
+    /// * one of its keys or fields has expired by the end. Only a round can remove it, and its pages may be gone already;
     /// * it has an effect, such as a message, or the cache lacks the journal of its collection;
     /// * a write or a newer leader may have changed some of its keys, and not yet the others;
     /// * it has met damage, a reserved key or a key of another shard, or the slots of this shard may have changed.
@@ -67,7 +67,7 @@ impl Frontend {
         let (store, options, mut first_expiry) = (self.store.get(), &self.store.options, u64::MAX);
         let read = |key: &[u8], wants_value| {
             let held = store.read(key, wants_value)?;
-            first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
+            first_expiry = first_expiry.min(held.as_ref().and_then(Held::first_expiry).unwrap_or(u64::MAX));
             Ok(held)
         };
         let list = |database| store.list_keys(database);

@@ -143,10 +143,13 @@ async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
 
 async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {
     let keys = platform::compute(move || keys.batch()).await.map_err(|error| Failure::Rejected(error.to_string()))?;
-    if keys.level() >= Some(JOURNAL_LEVEL) && leader.node.group_level(JOURNAL_LEVEL) < Some(JOURNAL_LEVEL) {
-        return rejected(
-            "a member runs a version without journals, or does not respond; upgrade and start all members",
-        );
+    if let Some(level @ JOURNAL_LEVEL..) = keys.level()
+        && leader.node.group_level(level) < Some(level)
+    {
+        let feature = if level == JOURNAL_LEVEL { "journals" } else { "fields that expire" };
+        return Err(Failure::Rejected(format!(
+            "a member runs a version without {feature}, or does not respond; upgrade and start all members"
+        )));
     }
     let decide = |record: Option<Record>, entry: &mut Vec<_>| {
         let mut record = record.ok_or_else(Failure::not_leader)?;

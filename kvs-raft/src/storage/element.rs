@@ -6,7 +6,7 @@
 use std::fmt;
 
 use kvs_engine::database::is_internal;
-use kvs_engine::head::{has_groups, has_journal};
+use kvs_engine::head::{FieldTimes, has_groups, has_journal};
 use kvs_engine::{Action, Expected, Expiry, Held, Kind, Operation, Step, text};
 use serde::de::value::{BorrowedStrDeserializer, MapAccessDeserializer};
 use serde::de::{DeserializeSeed, Error as _, MapAccess, Visitor};
@@ -44,6 +44,9 @@ pub(crate) struct Put {
     /// Stops a member that could not read this head.
     #[serde(skip_serializing_if = "Option::is_none")]
     journal: Option<Journal>,
+    /// Stops a member, or a reader of the archive, that could not read the times of this hash.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    field_times: bool,
 }
 
 /// Why a head with a journal is stored.
@@ -109,9 +112,10 @@ impl Element {
             return Self::Operation(Operation::Remove { key });
         };
         if Feature::of(&key, kind).is_some() {
+            let field_times = FieldTimes::of(kind, &value).is_some();
             let kind = Some(kind).filter(|kind| *kind != Kind::String);
             let journal = (kind.is_some() && has_journal(&value)).then_some(Journal::Changed);
-            return Self::Effect(Effect::Put(Put { key, kind, value, expires_at, journal }));
+            return Self::Effect(Effect::Put(Put { key, kind, value, expires_at, journal, field_times }));
         }
         let Some(at) = expires_at else { return Self::Operation(Operation::Set { key, value }) };
         let action = Action::Set { value, expiry: Expiry::At(at) };
@@ -155,7 +159,10 @@ impl Element {
 
     /// The level that a member needs for the element; `None` if every member can apply it.
     pub(crate) fn level(&self) -> Option<u32> {
-        let Self::Effect(Effect::Put(Put { key, kind, value, journal, .. })) = self else { return None };
+        let Self::Effect(Effect::Put(Put { key, kind, value, journal, field_times, .. })) = self else { return None };
+        if *field_times {
+            return Some(Feature::FieldTimes.level());
+        }
         if journal.is_some() {
             return Some(JOURNAL_LEVEL);
         }

@@ -23,7 +23,7 @@ pub(crate) fn find(directory: &Path, selection: &Selection, at_ms: u64) -> kvs_e
         let (page, _) = store.scan_stored(&scan, false)?;
         for entry in page.entries.iter().filter(|entry| !is_of_group(&entry.key)) {
             let (database, key) = split(&entry.key);
-            let end = entry.expires_at.unwrap_or(u64::MAX);
+            let end = store.ends_at(entry)?.unwrap_or(u64::MAX);
             if end <= at_ms || !selection.has(selection.database, key) {
                 continue;
             }

@@ -114,8 +114,11 @@ impl AllKeys {
             // A member of a replicated store catches up before it counts.
             return self.count(0).map(|_| self.store.database_stats().unwrap_or_default());
         }
-        let mut databases: Vec<_> =
-            (0..DATABASES).map(|database| (DatabaseStats { database, ..DatabaseStats::default() }, 0)).collect();
+        let mut databases = Vec::new();
+        for database in 0..DATABASES {
+            let hashes_with_times = for_client(self.store.count_hashes_with_times(database))?;
+            databases.push((DatabaseStats { database, hashes_with_times, ..DatabaseStats::default() }, 0));
+        }
         let now = Clock::default().now();
         let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, ..Scan::default() };
         loop {

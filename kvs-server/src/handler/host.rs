@@ -130,6 +130,10 @@ impl Host for ConnectionHost<'_> {
         self.slow_log.clear();
     }
 
+    fn accepts_field_times(&self) -> bool {
+        self.store.accepts_field_times()
+    }
+
     fn is_durable(&self) -> bool {
         self.server_info.is_durable
     }

@@ -181,6 +181,9 @@ catalogue! {
         "Does the space of removed collections return?");
     EXPIRED_KEYS = counter("kvs_expired_keys_total", Count, &[],
         "Keys that were removed because they had expired.", "How many keys expire?");
+    EXPIRED_FIELDS = counter("kvs_expired_fields_total", Count, &[],
+        "Fields of hashes that were removed because they had expired. Every member counts each field.",
+        "How many fields expire?");
     EVICTED_KEYS = counter("kvs_evicted_keys_total", Count, &[],
         "Keys of the cache that were removed because the volume or the memory ran short. Every member counts each key.",
         "Is the cache larger than the store?");

@@ -20,6 +20,7 @@ pub(crate) struct EngineMetrics {
     pub(super) sync_duration: Histogram,
     group_records: Histogram,
     pub(super) expired_keys: IntCounter,
+    pub(crate) expired_fields: IntCounter,
     /// The feed reports evictions, so that every member counts them.
     pub(crate) evicted_keys: IntCounter,
     /// Only a member of a replicated store exports this histogram.
@@ -40,6 +41,7 @@ impl EngineMetrics {
             sync_duration: builder.histogram(&catalogue::WAL_FSYNC_DURATION),
             group_records: builder.histogram(&catalogue::WAL_GROUP_RECORDS),
             expired_keys: builder.counter(&catalogue::EXPIRED_KEYS),
+            expired_fields: builder.counter(&catalogue::EXPIRED_FIELDS),
             evicted_keys: builder.counter(&catalogue::EVICTED_KEYS),
             commit_duration: Builder::default().histogram(&catalogue::REPLICATION_COMMIT_DURATION),
         }

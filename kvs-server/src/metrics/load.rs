@@ -28,7 +28,7 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
 }
 
 /// The counters of the section `stats` of Redis' `INFO`.
-pub(crate) fn redis_stats(metrics: &Metrics) -> [(&'static str, u64); 9] {
+pub(crate) fn redis_stats(metrics: &Metrics) -> [(&'static str, u64); 10] {
     let ([done, refused, failed], reads) = (metrics.requests.totals(), metrics.requests.reads());
     [
         ("total_connections_received", metrics.clients.accepted.get()),
@@ -36,6 +36,7 @@ pub(crate) fn redis_stats(metrics: &Metrics) -> [(&'static str, u64); 9] {
         ("total_net_input_bytes", metrics.received_bytes.get()),
         ("total_net_output_bytes", metrics.sent_bytes.get()),
         ("total_error_replies", refused + failed),
+        ("expired_subkeys", metrics.engine.expired_fields.get()),
         ("expired_keys", metrics.engine.expired_keys.get()),
         ("evicted_keys", metrics.engine.evicted_keys.get()),
         ("keyspace_hits", reads.hits),

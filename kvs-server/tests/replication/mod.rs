@@ -8,6 +8,7 @@ mod costs;
 mod counting;
 mod disks;
 mod failovers;
+mod field_times;
 mod founding;
 pub(crate) mod group;
 mod identity;

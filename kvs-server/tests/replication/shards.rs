@@ -227,3 +227,25 @@ fn only_the_owner_reports_the_depth_of_a_queue() {
         poll("each queue has one series", || (store.queue_series() == expected).then_some(()));
     }
 }
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn the_times_of_fields_move_with_their_slots_and_end_an_idle_hash() {
+    let store = Store::new(1, None);
+    store.start();
+    let mut router = Router::new(&store);
+    let fields = (0..300).map(|number| format!("field-{number} 1")).collect::<Vec<_>>().join(" ");
+    for key in ["a", "b", "c"] {
+        assert_eq!(router.run(&format!("HSETEX {key} PXAT 4102444800000 FIELDS 300 {fields}")), Reply::Number(1));
+        assert_eq!(router.run(&format!("HSETEX brief{{{key}}} EX 6 FIELDS 300 {fields}")), Reply::Number(1));
+    }
+    store.settle(3);
+    for key in ["a", "b", "c"] {
+        assert_eq!(Some(router.run(&format!("HPEXPIRETIME {key} FIELDS 1 field-7"))), words(&["4102444800000"]));
+    }
+    for shard in 0..3 {
+        poll("the brief hash is removed", || (store.connect(shard).run("DBSIZE") == Reply::Number(1)).then_some(()));
+    }
+    assert!(is_error(&store.connect(0).run("MSETEX 2 a 1 b 1"), "CROSSSLOT"));
+    store.stop_and_verify();
+}

@@ -186,3 +186,44 @@ fn a_busy_collection_gets_a_journal_only_when_no_member_must_go_back() {
     restart(&mut members, server_program(), 0..MEMBERS);
     keep_hash_busy(&members, "after a restart");
 }
+
+fn announces_7_4(members: &Members, number: usize) -> bool {
+    let Reply::Bulk(info) = command(members, number, &["INFO", "server"]) else { panic!("INFO returns a text") };
+    String::from_utf8(info).unwrap().contains("redis_version:7.4.")
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn fields_expire_only_once_every_member_is_upgraded_and_that_is_final() {
+    const EXPIRE: &str = "HEXPIRE locks 3600 FIELDS 1 report";
+    let previous = previous_program();
+    for engine in [None, Some("kvs"), Some("sled")] {
+        let mut members = start(&previous, engine);
+        let all = 0..members.addrs.len();
+        command(&members, 0, &["HSET", "locks", "report", "1"]);
+        restart(&mut members, server_program(), all.clone());
+        // These commands store no time, so a member can still go back.
+        command(&members, 0, &["HSETEX", "locks", "FIELDS", "1", "invoice", "1"]);
+        command(&members, 0, &["HEXPIRE", "locks", "0", "FIELDS", "1", "invoice"]);
+        command(&members, 0, &["MSETEX", "1", "session", "1", "EX", "3600"]);
+        restart(&mut members, previous.clone(), [0]);
+        for number in all.clone() {
+            poll("the member announces 7.2", || (!announces_7_4(&members, number)).then_some(()));
+        }
+        for addr in &members.addrs {
+            assert!(error(&Client::connect(*addr).run(EXPIRE)).is_some());
+        }
+
+        restart(&mut members, server_program(), [0]);
+        for number in all.rev() {
+            poll("the member announces 7.4", || announces_7_4(&members, number).then_some(()));
+            assert_eq!(Client::connect(members.addrs[number]).run(EXPIRE), Reply::Array(vec![Reply::Number(1)]));
+        }
+        // A member counts its keys when it has applied all earlier writes.
+        assert_eq!(command(&members, 0, &["DBSIZE"]), Reply::Number(2));
+        members.take(0).stop();
+        members.program.clone_from(&previous);
+        let (code, _, log) = output(&mut members.command(0));
+        assert!(code == Some(1) && (log.contains("format 10") || log.contains("newer-version")), "{code:?}: {log}");
+    }
+}

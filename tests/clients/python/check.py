@@ -101,7 +101,7 @@ def connection(r):
     assert isinstance(r.client_id(), int)
     assert "checker" in [client["name"] for client in r.client_list()]
     assert r.client_info()["db"] == 0
-    assert r.info()["redis_version"] == "7.2.0"
+    assert r.info()["redis_version"] == "7.4.0"
     assert r.info("server")["engine"] == "kvs"
     assert text(r.config_get("append*")) == {"appendonly": "yes"}
     assert r.command_count() > 20

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::backup::restore_storage;
 use kvs_engine::collection::{List, rename};
@@ -14,6 +15,7 @@ use kvs_engine::{Clock, Draft, Error, Held, Kind, KvStore, KvsEngine as _, Limit
 use crate::contract::collections::{
     KINDS, MANY, add, contents_of, expire, fill, fill_with_group, filled, pages_of, sweep,
 };
+use crate::contract::field_times::{await_removal, expire_fields, fill_with_times};
 use crate::contract::programs::run;
 use crate::format::fixture::manifest_of;
 use crate::support::{Random, content_of, open_with, tiny, used_bytes, wait_until};
@@ -122,6 +124,40 @@ fn a_full_disk_refuses_a_push_and_allows_pops_removals_and_sweeps() {
     assert_eq!(contents_of(&store, b"queue"), filled(Kind::List, MANY - 1));
     store.remove("queue").unwrap();
     sweep(&store);
+}
+
+/// Opens a store that compacts only on request. Also returns the time of its clock.
+fn open_with_clock(disk: &MemoryStorage) -> (KvStore, Arc<AtomicU64>) {
+    let now = Arc::new(AtomicU64::new(1));
+    let time = Arc::clone(&now);
+    let clock = Clock::new(move || time.load(Ordering::SeqCst));
+    let options =
+        Options { segment_bytes: 128 * 1024, compaction_threshold_bytes: u64::MAX, clock, ..Options::default() };
+    (open_with(disk, &options).unwrap(), now)
+}
+
+#[test]
+fn idle_fields_expire_after_a_compaction_has_moved_their_head() {
+    let (store, now) = open_with_clock(&MemoryStorage::new());
+    fill_with_times(&store, b"hash", 1..MANY, 10);
+    store.compact().unwrap();
+    await_removal(&store, &now);
+    assert_eq!(contents_of(&store, b"hash"), filled(Kind::Hash, 1));
+}
+
+#[test]
+fn a_full_disk_refuses_a_new_time_and_lets_fields_expire() {
+    let disk = MemoryStorage::new();
+    let (store, now) = open_with_clock(&disk);
+    fill_with_times(&store, b"hash", 1..50, 10);
+    wait_until("the next segment is prepared", || store.stats().segments == 2);
+    disk.set_capacity(Some(used_bytes(&disk)));
+    ["one", "two"].into_iter().for_each(|key| store.set(key, vec![b'x'; 70 * 1024]).unwrap());
+    wait_until("the disk is full", || store.stats().read_only);
+
+    assert_eq!(expire_fields(&store, b"hash", 0..1, 10), Err(Error::NoSpace));
+    await_removal(&store, &now);
+    assert_eq!(contents_of(&store, b"hash"), filled(Kind::Hash, 1));
 }
 
 /// Each pop rewrites pages, so a long queue needs much more than the reserve. Compactions must reclaim that space.

@@ -126,6 +126,7 @@ fn statistics_are_exact_for_a_small_database_and_estimated_for_a_large_one() {
     assert_eq!(
         small,
         DatabaseStats {
+            hashes_with_times: 0,
             database: 0,
             keys: 10,
             expiring_keys: 2,

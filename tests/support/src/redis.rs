@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use crate::network::free_address;
+use crate::programs::tool;
 use crate::waiting::until;
 
 /// Debian's package redis-tools has the server under this name. The program acts as a server under any other name.
@@ -23,12 +24,20 @@ pub struct Redis {
 impl Redis {
     /// Starts Redis in a directory with these settings, and waits until it listens.
     pub fn start(directory: &Path, settings: &[&str]) -> Self {
+        Self::spawn(Command::new(std::env::var_os("KVS_REDIS").unwrap_or_else(|| PROGRAM.into())), directory, settings)
+    }
+
+    /// Like [`start`](Self::start), for Valkey 9, in which the fields of a hash can expire.
+    pub fn start_valkey(directory: &Path, settings: &[&str]) -> Self {
+        Self::spawn(Command::new(tool("valkey-server")), directory, settings)
+    }
+
+    fn spawn(mut command: Command, directory: &Path, settings: &[&str]) -> Self {
         let addr = free_address();
-        let mut command = Command::new(std::env::var_os("KVS_REDIS").unwrap_or_else(|| PROGRAM.into()));
         command.arg0("redis-server").args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
         // SORT uses the locale.
         command.args(settings).env("LC_ALL", "C").current_dir(directory).stdout(Stdio::null());
-        let redis = Self { child: command.spawn().expect("Redis is missing; run: apt-get install redis-tools"), addr };
+        let redis = Self { child: command.spawn().expect("Redis or Valkey is missing; run: scripts/tools test"), addr };
         until("Redis listens", || TcpStream::connect(addr).ok());
         redis
     }

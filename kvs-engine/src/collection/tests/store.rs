@@ -24,6 +24,8 @@ pub(super) struct Store {
     /// The cache that all drafts share, if any.
     pub(super) cache: Option<Arc<NodeCache>>,
     pub(super) writing: Writing,
+    /// The time that has passed, in milliseconds.
+    pub(super) elapsed: u64,
 }
 
 impl Store {
@@ -52,7 +54,7 @@ impl Store {
             self.reads += 1;
             Ok(self.keys.get(key).map(|held| held.copy(wants_value)))
         };
-        let mut draft = Draft::new(&mut source, Limits::default(), 1);
+        let mut draft = Draft::new(&mut source, Limits::default(), 1 + self.elapsed);
         self.cache.iter().for_each(|cache| draft.share(cache, self.writing));
         let result = work(&mut draft)?;
         for (key, held) in draft.finish()?.changes {

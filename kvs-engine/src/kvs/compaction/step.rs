@@ -191,7 +191,7 @@ impl Step<'_> {
             if element.value.is_none() {
                 removals.extend((!droppable(line.sequence)).then_some(Cow::Borrowed(element.json)));
             } else if may_be_live && let Some(entry) = self.index.entry_at(input.slot(), offset, &key) {
-                if let Some(at) = element.expires_at {
+                if let Some(at) = element.first_expiry() {
                     output.segment.first_expiry.fetch_min(at, Ordering::Relaxed);
                 }
                 kept.push(element.shortest());

@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use crate::head::field_times::{self, FieldTimes};
 use crate::kind::Kind;
 
 /// The prefix of a batch's record.
@@ -184,6 +185,30 @@ impl<'a> Element<'a> {
         };
         let is_whole = !is_last || behind.is_empty();
         is_whole.then(|| (Self { key, value, expires_at, kind, json: &rest[..rest.len() - behind.len()] }, behind))
+    }
+
+    /// The times at the start of a hash's head. Decodes no more than these.
+    #[inline]
+    pub(crate) fn field_times(&self) -> Option<FieldTimes> {
+        match self.value.filter(|_| self.kind == Kind::Hash)? {
+            Text::Plain(raw) | Text::Escaped(raw) => FieldTimes::of(self.kind, raw),
+            // `@` is encoded as `Q`, and a digit is not.
+            Text::Base64(raw @ [b'Q', ..]) => {
+                let start = raw.get(..FieldTimes::MAX_BYTES.div_ceil(3) * 4).unwrap_or(raw);
+                FieldTimes::of(self.kind, &BASE64.decode(start).ok()?)
+            }
+            Text::Base64(_) => None,
+        }
+    }
+
+    /// See [`field_times::first_expiry`].
+    pub(crate) fn first_expiry(&self) -> Option<u64> {
+        field_times::first_expiry(self.expires_at, self.field_times())
+    }
+
+    /// See [`field_times::ends_at`].
+    pub(crate) fn ends_at(&self) -> Option<u64> {
+        field_times::ends_at(self.expires_at, self.field_times())
     }
 
     /// The mutation's JSON in the shortest form. A set with base64, a type or an expiry keeps its long form, because

@@ -20,7 +20,7 @@ pub(crate) const KINDS: [Kind; 5] = [Kind::Hash, Kind::List, Kind::Set, Kind::So
 pub(crate) const MANY: u32 = 200;
 
 /// The text of an element. One element is long enough for a page of its own.
-fn text_of(number: u32) -> String {
+pub(crate) fn text_of(number: u32) -> String {
     format!("element {number:05} {}", "x".repeat(if number == 7 { 600 } else { 0 }))
 }
 

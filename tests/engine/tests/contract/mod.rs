@@ -11,6 +11,7 @@ mod concurrency;
 mod conditions;
 mod databases;
 mod feed;
+pub(crate) mod field_times;
 mod fixture;
 mod lifecycle;
 mod model;
@@ -37,6 +38,9 @@ macro_rules! tests {
 macro_rules! every_engine {
     ($fixture:ty) => {
         tests! { $fixture;
+            field_times:
+                a_hash_is_missing_once_its_last_field_has_expired,
+                a_field_changes_the_version_when_it_expires_and_not_later;
             values:
                 get_returns_the_value_that_was_set,
                 a_missing_key_has_no_value,
@@ -139,6 +143,8 @@ macro_rules! engine_with_disk {
                 databases_survive_reopening;
             collections:
                 collections_and_trash_survive_reopening;
+            field_times:
+                idle_fields_go_after_a_rename_and_a_restart;
             clearing:
                 cleared_keys_stay_removed_after_reopening;
             model:

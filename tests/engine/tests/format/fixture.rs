@@ -24,6 +24,7 @@ use kvs_engine::{
 use serde::{Deserialize, Serialize};
 
 use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_busily, fill_with_group, filled};
+use crate::contract::field_times::fill_with_times;
 use crate::format::log;
 
 /// How long to wait for the store's background threads.
@@ -184,12 +185,24 @@ fn write_shard() -> (MemoryStorage, Contents) {
 }
 
 /// Like [`write_shard`], with a journal for each type of collection.
-pub(crate) fn write_journals() -> (MemoryStorage, Contents) {
+fn write_journals() -> (MemoryStorage, Contents) {
     let (disk, mut contents) = write_shard();
     let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
     for kind in KINDS {
         let (key, elements) = (format!("busy {}", kind.name()), filled(kind, 160).to_string());
         fill_busily(&store, key.as_bytes(), kind, 160);
+        contents.insert(key.into(), Held { is_collection: true, ..Held::new(elements.as_bytes()) });
+    }
+    store.compact().expect("the directory is in memory");
+    (disk.after_kill(), contents)
+}
+
+/// Like [`write_journals`], with a small and a large hash whose fields expire.
+pub(crate) fn write_field_times() -> (MemoryStorage, Contents) {
+    let (disk, mut contents) = write_journals();
+    let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
+    for (key, expiring) in [("all fields expire", 0..2), ("most fields expire", 3..120)] {
+        let elements = fill_with_times(&store, key.as_bytes(), expiring, EXPIRES_AT).to_string();
         contents.insert(key.into(), Held { is_collection: true, ..Held::new(elements.as_bytes()) });
     }
     store.compact().expect("the directory is in memory");
@@ -312,7 +325,7 @@ fn write_the_fixture() {
         let (mut disk, mut contents) = if is("backup-") {
             write_backup()
         } else if is("format-") {
-            write_journals()
+            write_field_times()
         } else {
             write()
         };

@@ -100,7 +100,7 @@ def patched(image, patches):
 
 
 def contents_of(kind, head, keys):
-    _, collection, _, _, roots = head.split(b",", 4)
+    _, collection, _, _, roots = re.sub(rb"^@\d+-\d*,", b"", head).split(b",", 4)
     roots, start, end = re.fullmatch(rb"(.*\])(?:\+(\d+)-(\d+))?", roots, re.DOTALL).groups(b"0")
     stored = lambda name: keys[b"\0kvs/page/" + collection + b"/" + name][1]
     chains = read_chains(stored(b"log/%d" % number) for number in range(int(start), int(end)))
@@ -117,7 +117,8 @@ def elements_of(kind, first, second):
     if kind == "stream":
         return [[label, list(unpack(name))] for label, (name,) in first]
     if kind == "hash":
-        return [list(map(as_json, items)) for items in sorted(items for _, items in first)]
+        fields = sorted((items, (label or "").split("@")[1:]) for label, items in first)
+        return [[*map(as_json, items), *map(int, time)] for items, time in fields]
     names = [name for _, (name,) in first]
     return list(map(as_json, sorted(names) if kind == "set" else names))
 

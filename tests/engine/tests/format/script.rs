@@ -65,9 +65,12 @@ fn an_independent_reader_finds_the_elements_of_all_collections() {
     let (written, contents) = write_to_disk();
     let old = contents.clone();
     let of_journals = from_lines(&lines_of("format-9"));
-    for (directory, contents) in
-        [(written.path(), contents), (&directory_of("format-7"), old), (&directory_of("format-9"), of_journals)]
-    {
+    for (directory, contents) in [
+        (written.path(), contents),
+        (&directory_of("format-7"), old),
+        (&directory_of("format-9"), of_journals),
+        (&directory_of("format-10"), from_lines(&lines_of("format-10"))),
+    ] {
         let collections = contents.into_iter().filter(|(_, held)| held.is_collection).map(|(key, held)| {
             (
                 String::from_utf8(key).expect("text"),
