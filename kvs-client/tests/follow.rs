@@ -1,6 +1,7 @@
 //! Tests the move from a real Redis: `import --follow`, `--verify`, and the import of an AOF.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod field_times;
 mod source;
 mod verdict;
 

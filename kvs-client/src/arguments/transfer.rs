@@ -62,12 +62,21 @@ pub(crate) enum Loss {
     Keys,
     /// Keys that Redis or the store evicts meanwhile
     Evicted,
-    /// The expiry of hash fields
+    /// The expiry of hash fields, in a store with a member of 0.6.0 or older
     FieldExpiry,
     /// Functions that can't be copied
     Functions,
     /// Whatever an undetected failover, eviction or write loses, where Redis does not report them
     Unchecked,
+}
+
+/// What a copy into Redis can lose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ExportLoss {
+    /// Keys that Redis evicts meanwhile
+    Evicted,
+    /// The expiry of hash fields, before Redis 7.4 and Valkey 9
+    FieldExpiry,
 }
 
 /// The arguments of `import`.
@@ -164,9 +173,9 @@ pub(crate) struct ExportFlags {
     #[arg(long, env = "KVS_EXPORT_KEEP_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) keep_extra: bool,
-    /// With --to-redis, continue although Redis evicts keys
-    #[arg(long, value_name = "LOSS", value_parser = ["evicted"], env = "KVS_EXPORT_ACCEPT_LOSS")]
-    pub(crate) accept_loss: Option<String>,
+    /// With --to-redis, succeed in spite of these losses, separated by commas
+    #[arg(long, value_name = "LOSS", value_delimiter = ',', env = "KVS_EXPORT_ACCEPT_LOSS")]
+    pub(crate) accept_loss: Vec<ExportLoss>,
     #[command(flatten)]
     pub(crate) redis: RedisAccess,
 }

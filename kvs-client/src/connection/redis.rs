@@ -40,6 +40,8 @@ pub(crate) struct Redis {
     evictions: (u64, u64),
     /// The bytes that were left below `maxmemory` at the last `INFO`; `None` without that limit.
     pub(crate) room: Option<usize>,
+    /// Whether the times of hash fields are read and written; `None` until the server was asked.
+    pub(crate) has_field_times: Option<bool>,
 }
 
 impl Redis {
@@ -56,6 +58,7 @@ impl Redis {
             first: info,
             has_sentinel,
             evictions,
+            has_field_times: None,
         })
     }
 
@@ -69,6 +72,7 @@ impl Redis {
             has_sentinel: false,
             evictions: (0, 0),
             room: None,
+            has_field_times: None,
         }
     }
 

@@ -6,6 +6,7 @@
 
 mod digest;
 mod endpoint;
+mod field_times;
 mod groups;
 mod kind;
 pub(crate) mod line;
@@ -16,8 +17,9 @@ mod strings;
 mod word;
 mod writer;
 
-pub(crate) use digest::{Digest, KEY_STEPS, digests, hash_of_groups};
+pub(crate) use digest::{Digest, KEY_STEPS, difference, digests, hash_of_groups};
 pub(crate) use endpoint::{Endpoint, StoreEndpoint, for_each_key, refusal};
+pub(crate) use field_times::change_field_times;
 pub(crate) use kind::Kind;
 pub(crate) use part::Part;
 pub(crate) use reader::{ExpiryForm, Reader};

@@ -206,3 +206,20 @@ fn an_export_and_a_dump_name_the_functions_that_they_lack() {
     server.kill();
     scene.run("kvs-server dump --data-dir data").assert_notes("", "not in the dump: billing;");
 }
+
+#[test]
+fn fields_return_with_their_times_unless_they_have_expired_since() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+    client.run("HSETEX cart:1 PXAT 4102444800000 FIELDS 1 tea 2");
+    let lasting = content(&server);
+    client.run("HSETEX cart:1 PX 2000 FIELDS 1 offer 1");
+    client.run("HSETEX cart:2 PX 2000 FIELDS 1 offer 1");
+    let before = moment();
+    client.run("DEL cart:1");
+    until("the offer expires", || (client.run("EXISTS cart:2") == Reply::Number(0)).then_some(()));
+    scene.restore_keys(&server, &format!("--from TARGET --until {before} --prefix cart: --yes"), 0, "expired");
+    assert_eq!(content(&server), lasting);
+}

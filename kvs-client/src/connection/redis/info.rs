@@ -26,6 +26,22 @@ impl Info {
         pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')?.parse().ok()).unwrap_or(0)
     }
 
+    /// The number of hashes in a database that have a field that expires. Redis and Valkey use different names.
+    pub(crate) fn hashes_with_times(&self, database: u32) -> u64 {
+        self.of_database(database, "subexpiry") + self.of_database(database, "keys_with_volatile_items")
+    }
+
+    /// The number of fields that have expired since the start.
+    pub(crate) fn expired_fields(&self) -> u64 {
+        self.number("expired_subkeys") + self.number("expired_fields")
+    }
+
+    /// The first two numbers of the announced version of Redis.
+    pub(crate) fn version(&self) -> Option<(u32, u32)> {
+        let mut numbers = self.field("redis_version")?.split('.').map_while(|number| number.parse().ok());
+        numbers.next().zip(numbers.next())
+    }
+
     /// The databases that have keys.
     pub(crate) fn databases(&self) -> Vec<u32> {
         self.0.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')?.0.parse().ok()).collect()

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kvs_protocol::Expiry;
 
 use super::endpoint::Endpoint;
+use super::field_times::expiry_of;
 use super::groups::GroupPart;
 use super::kind::Kind;
 use super::part::Part;
@@ -18,14 +19,73 @@ use crate::error::Error;
 pub(crate) const KEY_STEPS: u64 = 100;
 /// A longer time to live counts as a century, in milliseconds.
 const MAX_TTL_MS: u64 = 100 * 365 * 86_400_000;
+/// Expiry times that differ by less count as equal, because each side is read at another moment.
+const TOLERANCE: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(crate) struct Digest {
     /// The reply to `TYPE`.
-    pub(crate) kind: String,
-    /// A hash of the value; 0 for the type of a module.
-    pub(crate) content: u64,
-    pub(crate) expires: Option<Instant>,
+    kind: String,
+    /// A hash of the value; 0 for the type of a module. That of a collection is a sum, with a term for each element.
+    content: u64,
+    expires: Option<Instant>,
+    /// The time of each field that expires, by its term in `content`.
+    field_times: HashMap<u64, Instant>,
+    /// When the key or the last of its fields expires.
+    ends: Option<Instant>,
+}
+
+impl Digest {
+    fn new(kind: impl Into<String>, content: u64, ttl_ms: Option<u64>) -> Self {
+        let expires = ttl_ms.map(after);
+        Self { kind: kind.into(), content, expires, field_times: HashMap::new(), ends: expires }
+    }
+
+    /// Takes out the fields that are about to expire, and have no time on the other side. They may have gone there.
+    fn drop_expiring_fields(&mut self, other: &Self) {
+        let is_excused = |term: &u64, at: &mut Instant| is_soon(*at) && !other.field_times.contains_key(term);
+        for (term, _) in self.field_times.extract_if(is_excused) {
+            self.content = self.content.wrapping_sub(term);
+        }
+    }
+
+    fn has_times_of(&self, other: &Self) -> bool {
+        is_close(self.expires, other.expires)
+            && self.field_times.len() == other.field_times.len()
+            && self.field_times.iter().all(|(term, at)| is_close(Some(*at), other.field_times.get(term).copied()))
+    }
+}
+
+/// How a key of Redis differs from that of the store; `None` if it is equal, apart from what is about to expire.
+pub(crate) fn difference(theirs: Option<Digest>, ours: Option<Digest>) -> Option<&'static str> {
+    let (mut theirs, mut ours) = match (theirs, ours) {
+        (Some(theirs), Some(ours)) => (theirs, ours),
+        (Some(only), None) if !only.ends.is_some_and(is_soon) => return Some("only in Redis"),
+        (None, Some(only)) if !only.ends.is_some_and(is_soon) => return Some("only in the store"),
+        _ => return None,
+    };
+    theirs.drop_expiring_fields(&ours);
+    ours.drop_expiring_fields(&theirs);
+    if theirs.kind != ours.kind {
+        Some("another type")
+    } else if theirs.content != ours.content {
+        Some("another value")
+    } else if !theirs.has_times_of(&ours) {
+        Some("another expiry")
+    } else {
+        None
+    }
+}
+
+fn is_soon(time: Instant) -> bool {
+    time < Instant::now() + TOLERANCE
+}
+
+fn is_close(one: Option<Instant>, other: Option<Instant>) -> bool {
+    match (one, other) {
+        (Some(one), Some(other)) => one.max(other) - one.min(other) < TOLERANCE,
+        _ => one == other,
+    }
 }
 
 /// The digest of each key; `None` for a missing one. `report` gets the steps so far, after each read.
@@ -39,36 +99,65 @@ pub(crate) async fn digests(
     let (mut found, mut collections) = (HashMap::new(), Vec::new());
     while let Some(texts) = strings.next(endpoint).await? {
         for text in texts {
-            let digest = Digest { kind: "string".into(), content: hash(text.value), expires: text.ttl_ms.map(after) };
-            found.insert(text.key, digest);
+            found.insert(text.key, Digest::new("string", hash(text.value), text.ttl_ms));
         }
         report(found.len() as u64 * KEY_STEPS);
     }
     for (key, name) in others {
         match Kind::named(name.as_bytes()) {
             Some(kind) => collections.push((key, kind)),
-            None => drop(found.insert(key, Digest { kind: name, content: 0, expires: None })),
+            None => drop(found.insert(key, Digest::new(name, 0, None))),
         }
     }
-    let (mut reader, mut hashes) = (Reader::new(ExpiryForm::TimeLeft), HashSet::new());
+    let mut reader = Reader::new(ExpiryForm::TimeLeft);
+    let mut terms = Terms::default();
     reader.begin(database, collections);
     while !reader.is_idle() {
         for part in reader.next(endpoint).await? {
-            add_part(&part, &mut hashes);
+            terms.add(&part);
             if part.is_last {
-                let content = hashes.drain().fold(hash(part.last_id.map(|id| id.to_string())), u64::wrapping_add);
-                let ttl_ms = match part.expiry {
-                    Expiry::After(left) => Some(left),
-                    // The collection has gone while it was read.
-                    Expiry::At(_) => Some(0),
-                    _ => None,
-                };
-                found.insert(part.key, Digest { kind: part.kind.name().into(), content, expires: ttl_ms.map(after) });
+                let digest = std::mem::take(&mut terms).into_digest(&part);
+                found.insert(part.key, digest);
             }
         }
         report(found.len() as u64 * KEY_STEPS + reader.share_of(KEY_STEPS));
     }
     Ok(keys.iter().map(|key| found.get(key).cloned()).collect())
+}
+
+/// What the parts of a collection add to its digest.
+#[derive(Default)]
+struct Terms {
+    all: HashSet<u64>,
+    field_times: HashMap<u64, Instant>,
+}
+
+impl Terms {
+    fn add(&mut self, part: &Part) {
+        add_part(part, &mut self.all);
+        if part.kind != Kind::Hash {
+            return;
+        }
+        for element in &part.elements {
+            if let Expiry::After(left) = expiry_of(element) {
+                self.field_times.insert(hash(&element[..2]), after(left));
+            }
+        }
+    }
+
+    fn into_digest(self, last: &Part) -> Digest {
+        let Self { all, field_times } = self;
+        let last_field = if field_times.len() == all.len() { field_times.values().max().copied() } else { None };
+        let content = all.into_iter().fold(hash(last.last_id.map(|id| id.to_string())), u64::wrapping_add);
+        let expires = match last.expiry {
+            Expiry::After(left) => Some(after(left)),
+            // The collection has gone while it was read.
+            Expiry::At(_) => Some(after(0)),
+            _ => None,
+        };
+        let ends = expires.into_iter().chain(last_field).min();
+        Digest { kind: last.kind.name().into(), content, expires, field_times, ends }
+    }
 }
 
 /// Continues a hash of the consumer groups and the last id of a stream. `earlier` is the hash of its earlier parts.
@@ -87,7 +176,8 @@ fn add_part(part: &Part, hashes: &mut HashSet<u64>) {
             let score = str::from_utf8(&element[1]).ok().and_then(|score| score.parse::<f64>().ok());
             hash((&element[0], score.map(|score| (score + 0.0).to_bits())))
         }
-        Kind::Hash | Kind::Set | Kind::Stream => hash(element),
+        Kind::Hash => hash(&element[..2]),
+        Kind::Set | Kind::Stream => hash(element),
     }));
     if part.kind == Kind::Stream {
         hashes.extend(part.elements.iter().map(|entry| hash(&entry[0])));

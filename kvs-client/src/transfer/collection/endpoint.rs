@@ -11,7 +11,7 @@ use kvs_protocol::{ErrorCode, WireError};
 use super::kind::Kind;
 use crate::connection::databases;
 use crate::connection::idempotency::Idempotency;
-use crate::connection::redis::{Redis, RedisConnection, Reply};
+use crate::connection::redis::{Info, Redis, RedisConnection, Reply};
 use crate::connection::retry::Retry;
 use crate::connection::session::{Routed, Session};
 use crate::connection::shards::Router;
@@ -45,6 +45,9 @@ pub(crate) trait Endpoint {
 
     /// Sends commands in one pipeline, and returns their replies.
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error>;
+
+    /// Whether the fields of a hash can expire.
+    async fn has_field_times(&mut self) -> Result<bool, Error>;
 
     /// Converts an error reply to an `Error`.
     fn refused(&self, text: &str) -> Error;
@@ -105,6 +108,15 @@ impl Endpoint for Redis {
         send_to(self, database, commands.iter()).await
     }
 
+    /// A managed Redis may refuse `INFO` and `COMMAND`, but it checks the arguments of each command that it has.
+    async fn has_field_times(&mut self) -> Result<bool, Error> {
+        if self.has_field_times.is_none() {
+            let replies = self.all(&[vec![&b"HPTTL"[..]]]).await?;
+            self.has_field_times = Some(errors(&replies).any(|text| text.contains("wrong number of arguments")));
+        }
+        Ok(self.has_field_times == Some(true))
+    }
+
     fn room(&self) -> Option<usize> {
         self.room
     }
@@ -130,11 +142,13 @@ pub(crate) struct StoreEndpoint {
     is_connected: bool,
     /// Whether the server has reported that it stores collections.
     has_collections: bool,
+    /// `None` until the store was asked.
+    has_field_times: Option<bool>,
 }
 
 impl StoreEndpoint {
     pub(crate) fn new(session: &Router) -> Self {
-        Self { session: session.another(), is_connected: false, has_collections: false }
+        Self { session: session.another(), is_connected: false, has_collections: false, has_field_times: None }
     }
 
     /// Whether the server is recent enough to store collections.
@@ -199,6 +213,16 @@ impl Endpoint for StoreEndpoint {
         self.session.route(&keys, send, &mut replies).await?;
         self.is_connected = true;
         Ok(replies.into_iter().flatten().collect())
+    }
+
+    /// A group announces Redis 7.4 once all its members are recent enough. If only some shards do, the others fail the
+    /// copy, so no time is lost unnoticed.
+    async fn has_field_times(&mut self) -> Result<bool, Error> {
+        if self.has_field_times.is_none() {
+            let replies = self.send_to_all(command(&[b"INFO", b"server"])).await?;
+            self.has_field_times = Some(replies.chunks(1).any(|reply| Info::of(reply).version() >= Some((7, 4))));
+        }
+        Ok(self.has_field_times == Some(true))
     }
 
     fn refused(&self, text: &str) -> Error {

@@ -1,7 +1,7 @@
 //! Converts the parts of collections to and from lines of JSON, in the form that `kvs-server dump` writes too.
 //!
 //! ```text
-//! {"key":"k","type":"hash","elements":[["field","value"]],"expiresAtMs":1767225600000,"db":1}
+//! {"key":"k","type":"hash","elements":[["field","value"],["brief","value",1767222000000]],"expiresAtMs":1767225600000,"db":1}
 //! {"key":"k","type":"list","elements":["a",{"base64":"/w=="}],"more":true}
 //! {"key":"k","type":"list","elements":["b"],"continued":true}
 //! {"key":"k","type":"zset","elements":[["member","1.5"]]}
@@ -19,6 +19,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::field_times::{expiry_of, set_expiry};
 use super::groups::{GroupFields, GroupPart};
 use super::kind::Kind;
 use super::part::{Element, PIECE_BYTES, Part, split};
@@ -55,6 +56,7 @@ fn element_to_json(kind: Kind, element: &Element) -> Value {
     let word = |bytes: &Vec<u8>| word_to_json(bytes);
     match kind {
         Kind::List | Kind::Set => word(&element[0]),
+        Kind::Hash if let Expiry::At(time) = expiry_of(element) => json!([word(&element[0]), word(&element[1]), time]),
         Kind::Hash | Kind::SortedSet => element.iter().map(word).collect(),
         Kind::Stream => json!([word(&element[0]), element[1..].iter().map(word).collect::<Value>()]),
     }
@@ -182,7 +184,7 @@ fn element_from_json(kind: Kind, text: &RawValue) -> Option<Element> {
     let pair = |value| if let Value::Array(values) = value { <[Value; 2]>::try_from(values).ok() } else { None };
     let words = match kind {
         Kind::List | Kind::Set => vec![value],
-        Kind::Hash => pair(value)?.into(),
+        Kind::Hash => return field_from_json(value),
         Kind::SortedSet => match pair(value)? {
             // The digits are passed on unchanged, because parsing them here could round them differently.
             [member, Value::Number(_)] => {
@@ -201,6 +203,19 @@ fn element_from_json(kind: Kind, text: &RawValue) -> Option<Element> {
     (kind != Kind::SortedSet || is_score(&element[1])).then_some(element)
 }
 
+fn field_from_json(value: Value) -> Option<Element> {
+    let Value::Array(mut words) = value else { return None };
+    let expiry = match words.get(2..)? {
+        [] | [Value::Null] => Expiry::Never,
+        // Data frames write whole numbers with `.0`.
+        [time] => Expiry::At(time.as_f64()?.to_string().parse().ok()?),
+        _ => return None,
+    };
+    let mut element = words.drain(..2).map(word_from_json).collect::<Option<_>>()?;
+    set_expiry(&mut element, expiry);
+    Some(element)
+}
+
 /// Whether Redis accepts a score. It refuses a number that is too large or too small for a float.
 fn is_score(word: &[u8]) -> bool {
     let Some(score) = str::from_utf8(word).ok().and_then(|text| text.parse::<f64>().ok()) else { return false };
@@ -212,7 +227,7 @@ fn is_score(word: &[u8]) -> bool {
 const fn example(kind: Kind) -> &'static str {
     match kind {
         Kind::List | Kind::Set => r#""text" or {"base64":"/w=="}"#,
-        Kind::Hash => r#"["field","value"]"#,
+        Kind::Hash => r#"["field","value"] or, with its expiry, ["field","value",1767225600000]"#,
         Kind::SortedSet => r#"["member","1.5"]"#,
         Kind::Stream => r#"["1-0",["field","value"]]"#,
     }
@@ -238,6 +253,8 @@ mod tests {
             (r#""type":"list","elements":["a",5]"#, "element 2"),
             (r#""type":"list","elements":[{"base64":"?"}]"#, "element 1"),
             (r#""type":"hash","elements":[["f"]]"#, "element 1"),
+            (r#""type":"hash","elements":[["f","v",7.0],["g","v",null],["h","v",-1]]"#, "element 3"),
+            (r#""type":"hash","elements":[["f","v","soon"]]"#, "element 1"),
             (r#""type":"hash","elements":{"f":"v"}"#, r#"an array of ["field","value"]"#),
             (r#""type": "list","value":["a"]"#, "unknown field `value`"),
             (r#""type":"list","elements":["a"],"#, "trailing comma"),

@@ -18,7 +18,7 @@ const GROUP_PART_BYTES: usize = 128;
 /// | type | words |
 /// |---|---|
 /// | list, set | the element |
-/// | hash | field, value |
+/// | hash | field, value, and [its time](super::field_times) if it expires |
 /// | sorted set | member, score |
 /// | stream | id, then fields and values |
 pub(super) type Element = Vec<Vec<u8>>;

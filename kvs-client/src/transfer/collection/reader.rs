@@ -4,7 +4,8 @@
 //! them. Each other collection is read on its own, from its beginning, with pages that suit the size of its elements.
 //!
 //! Invariants: a collection that takes one page is a snapshot. Of a larger one, each element that exists all the time is
-//! read; `list` has the exceptions. The replies to a pipeline are planned to take [`REPLY_BYTES`].
+//! read; `list` has the exceptions. The times of a hash's fields follow each page, and a field that has gone by then is
+//! left out. The replies to a pipeline are planned to take [`REPLY_BYTES`].
 
 mod list;
 mod page;
@@ -14,6 +15,7 @@ use std::collections::VecDeque;
 use kvs_protocol::Expiry;
 
 use super::endpoint::{Endpoint, REPLY_BYTES, command, take_pipeline};
+use super::field_times::{add_times, with_fields};
 use super::kind::Kind;
 use super::part::{PIECE_BYTES, Part, bytes_of};
 use crate::error::Error;
@@ -166,7 +168,8 @@ impl Reader {
     async fn read_first_pages(&mut self, endpoint: &mut impl Endpoint) -> Result<Vec<Part>, Error> {
         let keys = take_pipeline(&mut self.measured);
         let reads: Vec<_> = keys.iter().map(|(it, _)| it.start.commands(&it.key, it.count, self.form)).collect();
-        let (mut replies, mut parts) = (endpoint.send(self.database, &reads.concat()).await?.into_iter(), Vec::new());
+        let mut replies = endpoint.send(self.database, &reads.concat()).await?.into_iter();
+        let mut parts = Vec::new();
         for ((mut reading, _), read) in keys.into_iter().zip(reads) {
             let replies = replies.by_ref().take(read.len()).collect();
             match Page::parse(replies, reading.kind, (&reading.start, reading.count), self.form) {
@@ -180,7 +183,37 @@ impl Reader {
                 Err(_) => self.large.push_back(Reading { count: 1, ..reading }),
             }
         }
+        self.with_field_times(endpoint, parts).await
+    }
+
+    /// Completes the hashes among whole collections. A hash that has lost a field meanwhile is read again, on its own.
+    async fn with_field_times(&mut self, endpoint: &mut impl Endpoint, parts: Vec<Part>) -> Result<Vec<Part>, Error> {
+        let (hashes, mut parts): (Vec<_>, Vec<_>) = parts.into_iter().partition(|part| part.kind == Kind::Hash);
+        if hashes.is_empty() || !endpoint.has_field_times().await? {
+            parts.extend(hashes);
+            return Ok(parts);
+        }
+        let name = self.form.command_for_fields();
+        let commands: Vec<_> = hashes.iter().map(|hash| with_fields(&[name, &hash.key], &hash.elements)).collect();
+        for (mut hash, reply) in hashes.into_iter().zip(endpoint.send(self.database, &commands).await?) {
+            let fields = hash.elements.len();
+            match add_times(&mut hash.elements, reply, |time| self.form.expiry(time)) {
+                Ok(()) if hash.elements.len() == fields => parts.push(hash),
+                _ => self.large.push_back(Reading::new(hash.key, Kind::Hash, Start::of(Kind::Hash))),
+            }
+        }
         Ok(parts)
+    }
+
+    /// Completes a page of a large hash.
+    async fn add_field_times(&self, endpoint: &mut impl Endpoint, key: &[u8], page: &mut Page) -> Result<(), Error> {
+        if page.elements.is_empty() || !endpoint.has_field_times().await? {
+            return Ok(());
+        }
+        let command = with_fields(&[self.form.command_for_fields(), key], &page.elements);
+        let reply = endpoint.send(self.database, &[command]).await?.remove(0);
+        add_times(&mut page.elements, reply, |time| self.form.expiry(time))
+            .map_err(|text| endpoint.refused(&format!("{text} (key '{}')", excerpt(key))))
     }
 
     /// Reads the pages of the next part of a large collection, and puts the collection back unless it is complete.
@@ -196,6 +229,9 @@ impl Reader {
                 break Page::empty(Expiry::At(1));
             };
             reading.adapt(&page);
+            if reading.kind == Kind::Hash {
+                self.add_field_times(endpoint, &reading.key, &mut page).await?;
+            }
             bytes += bytes_of(&page.elements);
             elements.append(&mut page.elements);
             match page.next.take_if(|start| !start.is_in_groups() && bytes + REPLY_BYTES <= PIECE_BYTES) {

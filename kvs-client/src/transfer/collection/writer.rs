@@ -14,6 +14,7 @@ use kvs_protocol::limits::MAX_TIME_MS;
 use kvs_protocol::shards::{SLOTS, slot_of};
 
 use super::endpoint::{Command, Endpoint, command, for_each_key, transact};
+use super::field_times::{self, any_expires, expire_fields};
 use super::kind::Kind;
 use super::part::{Element, PIECE_BYTES, Part, split};
 use super::sorter::Sorter;
@@ -23,6 +24,8 @@ use crate::escape::excerpt;
 
 /// The end of a staging key. Its beginning is the collection's key, so that Redis' permissions for a prefix cover it.
 const STAGING_SUFFIX: &[u8] = b".kvs-client-partial";
+/// A field of a staged hash that never expires. Without it, the hash would end if its first fields expired early.
+const ANCHOR_FIELD: &[u8] = b"\0kvs-client-partial";
 /// A staging key expires this long after its last write: a day, because the input can be a slow pipe.
 const STAGING_EXPIRY: Expiry = Expiry::After(86_400_000);
 /// The size of the elements in one command, in bytes. A store with the lowest `maxValueBytes` accepts it.
@@ -160,7 +163,8 @@ impl Writer {
         }
         if part.is_last {
             let mut commands = vec![expire(&key, Expiry::Never)];
-            commands.extend(complete(part, &key).into_iter().chain(self.rename(part, &key)));
+            commands.extend(complete(part, &key));
+            commands.extend(self.rename_without_anchor(part, &key));
             let replies = run(endpoint, database, commands).await?;
             self.count_kept(&replies);
             self.staged = None;
@@ -186,6 +190,9 @@ impl Writer {
                 // Its reply shows whether the earlier elements were evicted or flushed meanwhile.
                 _ => vec![expire(&key, STAGING_EXPIRY)],
             };
+            if any_expires(part.kind, piece) {
+                commands.push(command(&[b"HSET", &key, ANCHOR_FIELD, b""]));
+            }
             commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
             commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
             let replies = match run(endpoint, database, commands).await {
@@ -233,6 +240,18 @@ impl Writer {
         [command(&[name, staging_key, &part.key]), command(&[b"DEL", staging_key])]
     }
 
+    /// Like [`rename`](Self::rename), and removes the [`ANCHOR_FIELD`] of a hash. That may be its last field, so it stays
+    /// until an old key is replaced.
+    fn rename_without_anchor(&self, part: &Part, staging_key: &[u8]) -> Vec<Command> {
+        let mut commands = Vec::from(self.rename(part, staging_key));
+        match part.kind {
+            Kind::Hash if self.keeps_existing => commands.insert(0, command(&[b"HDEL", staging_key, ANCHOR_FIELD])),
+            Kind::Hash => commands.push(command(&[b"HDEL", &part.key, ANCHOR_FIELD])),
+            _ => {}
+        }
+        commands
+    }
+
     /// Counts a collection that was not stored. Its staging key was still there for the final DEL.
     fn count_kept(&mut self, replies: &[Reply]) {
         self.kept += u64::from(self.keeps_existing && replies.last() == Some(&Reply::Number(1)));
@@ -272,9 +291,16 @@ fn is_small(part: &Part) -> bool {
     part.before == 0 && part.is_last && pieces(part, &part.elements, PIECE_BYTES).len() == 1
 }
 
-/// The elements of each transaction. Each entry of a stream is a command of its own, which repeats the key.
+/// The elements of each transaction. Each entry of a stream, and each time of a field, is a command of its own, which
+/// repeats the key.
 fn pieces<'a>(part: &Part, elements: &'a [Element], max_bytes: usize) -> Vec<&'a [Element]> {
-    split(elements, max_bytes, if part.kind == Kind::Stream { part.key.len() + STAGING_SUFFIX.len() } else { 0 })
+    let key_bytes = part.key.len() + STAGING_SUFFIX.len();
+    let extra_bytes = match part.kind {
+        Kind::Stream => key_bytes,
+        kind if any_expires(kind, elements) => key_bytes + field_times::COMMAND_BYTES,
+        _ => 0,
+    };
+    split(elements, max_bytes, extra_bytes)
 }
 
 /// The commands that add elements.
@@ -286,17 +312,22 @@ fn add(kind: Kind, key: &[u8], elements: &[Element]) -> Vec<Command> {
         Kind::SortedSet => (b"ZADD", COMMAND_BYTES),
         Kind::Stream => (b"XADD", 0),
     };
-    let build = |run: &[Element]| {
+    let mut commands = Vec::new();
+    for run in split(elements, max_bytes, 0).into_iter().filter(|run| !run.is_empty()) {
         let mut words = command(&[name, key]);
         for element in run {
             match kind {
                 Kind::SortedSet => words.extend(element.iter().rev().cloned()),
-                _ => words.extend(element.iter().cloned()),
+                Kind::Hash => words.extend_from_slice(&element[..2]),
+                _ => words.extend_from_slice(element),
             }
         }
-        words
-    };
-    split(elements, max_bytes, 0).into_iter().filter(|run| !run.is_empty()).map(build).collect()
+        commands.push(words);
+        if kind == Kind::Hash {
+            commands.extend(expire_fields(key, run));
+        }
+    }
+    commands
 }
 
 /// The commands that follow the last element: they set the last id of a stream, and the expiry.

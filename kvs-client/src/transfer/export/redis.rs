@@ -12,17 +12,19 @@
 use std::time::UNIX_EPOCH;
 
 use kvs_protocol::limits::DATABASES;
-use kvs_protocol::{Entry, ErrorCode};
+use kvs_protocol::{Entry, ErrorCode, Expiry};
 
 use super::pages::{Page, Pages};
-use crate::arguments::ExportFlags;
+use crate::arguments::{ExportFlags, ExportLoss};
 use crate::connection::databases;
-use crate::connection::redis::{KeyScan, Redis, RedisAddress, Reply};
+use crate::connection::redis::{Info, KeyScan, Redis, RedisAddress, Reply};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::output::{Output, print_info};
-use crate::transfer::collection::{ExpiryForm, Kind, Part, StoreEndpoint, Writer, for_each_key};
+use crate::transfer::collection::{
+    Endpoint as _, ExpiryForm, Kind, Part, StoreEndpoint, Writer, change_field_times, for_each_key,
+};
 use crate::transfer::progress::Progress;
 
 /// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
@@ -31,6 +33,9 @@ const LATEST_EXPIRY_MS: u64 = i64::MAX.unsigned_abs() - 86_400_000;
 
 /// Redis holds a part in its input buffer, in its transaction and in its key.
 const COPIES_OF_A_PART: usize = 3;
+/// The end of the refusal of an older Redis.
+const NEEDS_FIELD_TIMES: &str =
+    "has fields that expire, which need Redis 7.4 or Valkey 9; upgrade Redis, or add --accept-loss field-expiry";
 
 /// A database of the store, and the database of Redis that receives its keys.
 #[derive(Clone, Copy)]
@@ -55,10 +60,12 @@ pub(super) async fn run(
         Some(route) => vec![route],
         None => all_routes(&mut redis, pages.databases()).await?,
     };
-    let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None };
+    let mut target =
+        Target { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None, lost_times: 0 };
     let extra_collections = target.check(flags).await?;
+    target.check_field_times(&flags.accept_loss).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
-    let result = target.copy(&mut pages, &mut progress, flags.accept_loss.is_some()).await;
+    let result = target.copy(&mut pages, &mut progress, &flags.accept_loss).await;
     progress.finish();
     if let Some((database, key)) = target.staged.take().filter(|_| result.is_err()) {
         // The incomplete copy would take the memory of Redis until it expires.
@@ -66,6 +73,9 @@ pub(super) async fn run(
     }
     result?;
     pages.warnings().iter().for_each(|warning| print_info(warning));
+    if target.lost_times > 0 {
+        print_info(&format!("{} fields of hashes have lost their expiry, and stay in Redis", target.lost_times));
+    }
     if flags.delete_extra {
         let deleted = target.delete(|found| found.strings).await?;
         print_info(&format!("{deleted} strings were deleted in Redis, because the store does not have them"));
@@ -115,6 +125,8 @@ struct Target<'a> {
     routes: Vec<Route>,
     /// The database and the staging key of the last large collection.
     staged: Option<(u32, Vec<u8>)>,
+    /// The number of fields that were copied without their expiry.
+    lost_times: u64,
 }
 
 /// The keys of Redis that a copy does not simply update.
@@ -193,10 +205,39 @@ impl Target<'_> {
         )))
     }
 
+    /// Refuses an older Redis before the first write, if the store's sample of its keys has a field that expires.
+    async fn check_field_times(&mut self, accepted: &[ExportLoss]) -> Result<(), Error> {
+        if !self.prefix.is_empty() || accepted.contains(&ExportLoss::FieldExpiry) {
+            return Ok(());
+        }
+        let shards = self.store.send_to_all(vec![b"INFO".to_vec(), b"keyspace".to_vec()]).await?;
+        let has_times = |info: Info| self.routes.iter().any(|route| info.hashes_with_times(route.from.into()) > 0);
+        if shards.chunks(1).map(Info::of).any(has_times) && !self.redis.has_field_times().await? {
+            return Err(Error::Condition(format!("nothing was copied: the store {NEEDS_FIELD_TIMES}")));
+        }
+        Ok(())
+    }
+
+    /// Removes the times of fields for an older Redis, if the user has accepted that.
+    async fn fit_field_times(&mut self, parts: &mut [Part], accepted: &[ExportLoss]) -> Result<(), Error> {
+        if self.redis.has_field_times().await? {
+            return Ok(());
+        }
+        for part in parts {
+            self.lost_times += change_field_times(part, |expiry| *expiry = Expiry::Never);
+            if self.lost_times > 0 && !accepted.contains(&ExportLoss::FieldExpiry) {
+                let key = excerpt(&part.key);
+                return Err(Error::Condition(format!("the copy is incomplete: '{key}' {NEEDS_FIELD_TIMES}")));
+            }
+        }
+        Ok(())
+    }
+
     /// Writes all pages into Redis.
-    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, may_evict: bool) -> Result<(), Error> {
+    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, accepted: &[ExportLoss]) -> Result<(), Error> {
+        let may_evict = accepted.contains(&ExportLoss::Evicted);
         loop {
-            let (database, page) = match pages.next(self.session).await {
+            let (database, mut page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,
                 Ok(None) => return Ok(()),
                 Err(error) => {
@@ -204,13 +245,16 @@ impl Target<'_> {
                     return Err(Error::Data(format!("{cause} during the export; export again")));
                 }
             };
-            let route = self.routes.iter().find(|route| route.from == database).expect("each database has a route");
-            match &page {
+            let route = *self.routes.iter().find(|route| route.from == database).expect("each database has a route");
+            match &mut page {
                 Page::Strings(entries) => {
                     self.redis.select(route.to).await?;
                     self.write(entries).await?;
                 }
-                Page::Collections(parts) => self.write_collections(route.to, parts, may_evict).await?,
+                Page::Collections(parts) => {
+                    self.fit_field_times(parts, accepted).await?;
+                    self.write_collections(route.to, parts, may_evict).await?;
+                }
                 Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
             }
             progress.count(page.keys(), progress.done + page.keys());

@@ -197,7 +197,11 @@ impl Follower<'_> {
             changed.keys.extend(self.mirror.source.changed_streams().await?);
         }
         let announced = changed.keys.len() as u64;
-        let written = self.mirror.keys(changed.keys.into_iter().collect()).await?;
+        let keys: Vec<_> = changed.keys.into_iter().collect();
+        // Redis announces the expiry of a field like a write. Only the last passes need to tell them apart.
+        let may_be_expiry = self.signals.has_arrived() && self.info.expired_fields() > earlier.expired_fields();
+        let is_expiry = may_be_expiry && self.mirror.differ_only_by_expiry(&keys).await?;
+        let written = self.mirror.keys(keys).await?.filter(|_| !is_expiry);
         self.check_losses(None).await?;
         self.has_followed = true;
         self.lag.record(began);
@@ -255,7 +259,7 @@ impl Follower<'_> {
         }
         // The count is missing, or includes the writes of other applications. So the announcements decide. A key that
         // was created and deleted again looks like one that has expired, except that Redis counts those.
-        let removed = |info: &Info| info.number("expired_keys") + info.number("evicted_keys");
+        let removed = |info: &Info| info.number("expired_keys") + info.number("evicted_keys") + info.expired_fields();
         let is_unexplained = counted.is_some() && pass.announced + removed(before) > removed(&self.info);
         Ok(Some(is_seen || (has_prefix && is_unexplained)))
     }
@@ -279,7 +283,7 @@ impl Follower<'_> {
         let mut found = Vec::from_iter(self.mirror.has_evicted().await?.then(|| (Loss::Evicted, text.to_owned())));
         let source = &mut self.mirror.source;
         found.extend(source.lost_keys());
-        found.extend(losses::field_expiry(&self.info, &source.known_routes().await?));
+        found.extend(source.lost_field_times(&self.info).await?);
         found.extend(self.refused_functions.iter().map(|text| (Loss::Functions, text.clone())));
         if !source.redis.has_identity() || self.info.writes().and(self.info.field("evicted_keys")).is_none() {
             let text =

@@ -30,10 +30,11 @@ pub(super) fn evicted(redis: &Redis) -> Option<Finding> {
 }
 
 pub(super) fn field_expiry(info: &Info, routes: &[(u32, u8)]) -> Option<Finding> {
-    // Redis and Valkey use different names.
-    let hashes = |from| info.of_database(from, "subexpiry") + info.of_database(from, "keys_with_volatile_items");
-    let count: u64 = routes.iter().map(|(from, _)| hashes(*from)).sum();
-    let text = format!("{count} hashes in Redis have fields that expire; in the store, these fields stay");
+    let count: u64 = routes.iter().map(|(from, _)| info.hashes_with_times(*from)).sum();
+    let text = format!(
+        "{count} hashes in Redis have fields that expire; in the store, these fields stay, unless all its members are \
+         upgraded and running"
+    );
     (count > 0).then_some((Loss::FieldExpiry, text))
 }
 

@@ -22,7 +22,9 @@ use crate::connection::redis::{Info, KeyScan, Redis, RedisAddress, Reply};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::input::Position;
-use crate::transfer::collection::{ExpiryForm, Kind, Reader, StoreEndpoint, Strings};
+use crate::transfer::collection::{
+    Endpoint as _, ExpiryForm, Kind, Reader, StoreEndpoint, Strings, change_field_times,
+};
 
 use ledger::Ledger;
 use routes::Routes;
@@ -101,6 +103,9 @@ impl RedisSource {
         flags: &ImportFlags,
     ) -> Result<Self, Error> {
         let has_collections = store.has_collections().await?;
+        if !store.has_field_times().await? {
+            redis.has_field_times = Some(false);
+        }
         let own_time = || UNIX_EPOCH.elapsed().map_or(0, |now| now.as_millis().try_into().unwrap_or(0));
         let time_ms = store.time_ms().await?.unwrap_or_else(own_time);
         let store_time = (Instant::now(), time_ms);
@@ -140,7 +145,7 @@ impl RedisSource {
         }
         let info = self.check().await?;
         let mut messages = losses::accept(&self.accepted, self.lost_keys())?;
-        messages.extend(losses::field_expiry(&info, &self.routes.pairs).map(|(_, text)| text));
+        messages.extend(self.lost_field_times(&info).await?.map(|(_, text)| text));
         Ok([messages, self.reader.warnings(), self.routes.notices].concat())
     }
 
@@ -172,7 +177,10 @@ impl RedisSource {
         self.reader.begin(from, collections);
         while !self.reader.is_idle() {
             let mut parts = self.reader.next(&mut self.redis).await?;
-            parts.iter_mut().for_each(|part| self.fix(&mut part.expiry));
+            for part in &mut parts {
+                self.fix(&mut part.expiry);
+                change_field_times(part, |expiry| self.fix(expiry));
+            }
             for part in parts {
                 self.ledgers.entry(from).or_default().record(&part);
                 let origin = self.count(part.is_last);
@@ -271,6 +279,12 @@ impl RedisSource {
             if self.has_collections { "" } else { ", because only strings can be, until the server is upgraded" };
         let left_out = losses::keys(self.ledgers.values().flat_map(|ledger| &ledger.left_out), cause);
         left_out.into_iter().chain(losses::evicted(&self.redis)).collect()
+    }
+
+    /// Describes the times of fields that an older store can't keep.
+    pub(super) async fn lost_field_times(&mut self, info: &Info) -> Result<Option<Finding>, Error> {
+        let Some(loss) = losses::field_expiry(info, &self.known_routes().await?) else { return Ok(None) };
+        Ok(if self.redis.has_field_times().await? { None } else { Some(loss) })
     }
 
     /// The keys of a database that were left out.

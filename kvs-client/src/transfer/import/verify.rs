@@ -2,8 +2,6 @@
 //!
 //! Invariant: it changes neither side.
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 
 use super::losses;
@@ -15,11 +13,9 @@ use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
-use crate::transfer::collection::{Digest, KEY_STEPS, StoreEndpoint, digests, for_each_key};
+use crate::transfer::collection::{Digest, KEY_STEPS, StoreEndpoint, difference, digests, for_each_key};
 use crate::transfer::progress::Progress;
 
-/// Expiry times that differ by less count as equal, because each side is read at another moment.
-const TOLERANCE: Duration = Duration::from_secs(5);
 /// The number of keys in a page of the store.
 const PAGE_KEYS: u64 = 1000;
 /// The steps of progress for a key in the scan of the store, which reads no values.
@@ -76,23 +72,8 @@ pub(super) async fn run(
         source.check_choice().await?;
     }
     source.take_notices().iter().for_each(|notice| output::print_info(notice));
-    let found = losses::field_expiry(&source.check().await?, &routes).into_iter().chain(source.lost_keys());
+    let info = source.check().await?;
+    let found = source.lost_field_times(&info).await?.into_iter().chain(source.lost_keys());
     losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));
     progress.report(output)
-}
-
-fn difference(theirs: Option<Digest>, ours: Option<Digest>) -> Option<&'static str> {
-    let expires_soon = |digest: &Digest| digest.expires.is_some_and(|at| at < Instant::now() + TOLERANCE);
-    match (theirs, ours) {
-        (None, None) => None,
-        (Some(only), None) => (!expires_soon(&only)).then_some("only in Redis"),
-        (None, Some(only)) => (!expires_soon(&only)).then_some("only in the store"),
-        (Some(theirs), Some(ours)) if theirs.kind != ours.kind => Some("another type"),
-        (Some(theirs), Some(ours)) if theirs.content != ours.content => Some("another value"),
-        (Some(theirs), Some(ours)) => match (theirs.expires, ours.expires) {
-            (None, None) => None,
-            (Some(one), Some(other)) if one.max(other) - one.min(other) < TOLERANCE => None,
-            _ => Some("another expiry"),
-        },
-    }
 }

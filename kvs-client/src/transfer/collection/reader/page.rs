@@ -25,6 +25,24 @@ pub(crate) enum ExpiryForm {
     TimeLeft,
 }
 
+impl ExpiryForm {
+    /// The expiry that a number in a reply stands for.
+    pub(super) const fn expiry(self, time: u64) -> Expiry {
+        match self {
+            Self::Time => Expiry::At(time),
+            Self::TimeLeft => Expiry::After(time),
+        }
+    }
+
+    /// The command that reads the expiry of fields.
+    pub(super) const fn command_for_fields(self) -> &'static [u8] {
+        match self {
+            Self::Time => b"HPEXPIRETIME",
+            Self::TimeLeft => b"HPTTL",
+        }
+    }
+}
+
 /// The place at which a page begins.
 #[derive(Debug, Clone)]
 pub(super) enum Start {
@@ -137,11 +155,7 @@ impl Page {
     fn of(replies: Vec<Reply>, kind: Kind, (start, count): (&Start, usize), form: ExpiryForm) -> Option<Self> {
         let mut replies = replies.into_iter();
         let Reply::Number(time) = replies.next_back()? else { return None };
-        let expiry = match (u64::try_from(time), form) {
-            (Err(_), _) => Expiry::Never,
-            (Ok(time), ExpiryForm::Time) => Expiry::At(time),
-            (Ok(left), ExpiryForm::TimeLeft) => Expiry::After(left),
-        };
+        let expiry = u64::try_from(time).map_or(Expiry::Never, |time| form.expiry(time));
         let mut page = Self::empty(expiry);
         match start {
             Start::List(place) => {

@@ -11,7 +11,7 @@ use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
-use crate::transfer::collection::{Endpoint, StoreEndpoint, for_each_key};
+use crate::transfer::collection::{Endpoint, StoreEndpoint, difference, digests, for_each_key};
 
 /// The number of keys in a pipeline.
 const PAGE_KEYS: usize = 1000;
@@ -59,6 +59,20 @@ impl Mirror<'_> {
         Ok(written)
     }
 
+    /// Whether the copies of these keys are current, apart from the keys and fields that expire about now.
+    pub(super) async fn differ_only_by_expiry(&mut self, keys: &[Vec<u8>]) -> Result<bool, Error> {
+        for (from, to) in self.source.known_routes().await? {
+            for keys in keys.chunks(PAGE_KEYS) {
+                let theirs = digests(&mut self.source.redis, from, keys, drop).await?;
+                let ours = digests(&mut self.store, to.into(), keys, drop).await?;
+                if theirs.into_iter().zip(ours).any(|(theirs, ours)| difference(theirs, ours).is_some()) {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
     /// Removes the outdated copies of keys that were left out later, such as a string that has grown too long.
     pub(super) async fn remove_left_out(&mut self) -> Result<(), Error> {
         for (from, to) in self.source.known_routes().await? {
@@ -87,7 +101,8 @@ impl Mirror<'_> {
             if let Some(key) = self.find_lost_key(route).await? {
                 return lost(format!("such as '{}'", excerpt(&key)));
             }
-            let excused = info.of_database(from, "expires") + self.source.left_out(from).len() as u64;
+            let expiring = info.of_database(from, "expires") + info.hashes_with_times(from);
+            let excused = expiring + self.source.left_out(from).len() as u64;
             if self.source.prefix.is_empty()
                 && databases::count(self.session, to).await? + excused < info.of_database(from, "keys")
             {
@@ -105,7 +120,10 @@ impl Mirror<'_> {
             keys = page;
         }
         let (_, missing) = divide(&mut self.store, to.into(), keys).await?;
-        // A key that has expired, or that no store can hold, is still missing after a copy.
+        if self.differ_only_by_expiry(&missing).await? {
+            return Ok(None);
+        }
+        // A key that no store can hold is still missing after a copy.
         self.copy(route, &missing).await?;
         self.find_lasting(to, &missing).await
     }
