@@ -13,75 +13,17 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-PROGRAMS, DIRECTORY, ROUNDS = Path(sys.argv[1]).resolve(), sys.argv[2], sys.argv[3]
-SERVER, CLIENT = PROGRAMS / "kvs-server", PROGRAMS / "kvs-client"
+from stores import CLIENT, DIRECTORY, SERVER, store, wait_until_archived
+
+ROUNDS = sys.argv[3]
 # Two uploads fall into each measurement.
 SECONDS = 10
 # Each store: its number of members, where 0 is a server without Raft, and whether it has an archive.
 STORES = [(3, False), (3, True), (0, False), (1, True)]
-PATIENCE_SECONDS = 120
 # One upload at 1,000 writes a second.
 OBJECT_ENTRIES = 5000
-
-
-def wait_for(what, look):
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
-        try:
-            if found := look():
-                return found
-        except OSError:
-            pass
-        time.sleep(0.1)
-    sys.exit(f"timed out: {what}")
-
-
-def status(member: int) -> dict:
-    with urllib.request.urlopen(f"http://127.0.0.1:{6301 + member}/status", timeout=5) as response:
-        return json.load(response)
-
-
-def leads(member: int) -> bool:
-    found = status(member)
-    group = found.get("replication")
-    return found["state"] == "ready" and (not group or group["role"] == "leader" and not group["notReady"])
-
-
-def wait_until_archived() -> None:
-    now = time.time() * 1000
-    wait_for("the archive", lambda: (status(0)["replication"].get("archive", {}).get("rangeMs") or [0, 0])[1] > now)
-
-
-@contextmanager
-def running(*command) -> Iterator[None]:
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            yield
-        finally:
-            process.kill()
-
-
-@contextmanager
-def store(members: int, is_archived: bool) -> Iterator[tuple[str, Path]]:
-    """Runs a new store. Yields the address of its leader, and its directory."""
-    with ExitStack() as stack:
-        here = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=DIRECTORY)))
-        peers, servers = [f"127.0.0.1:{5301 + member}" for member in range(members)], range(max(members, 1))
-        for member in servers:
-            flags = [f"--addr=127.0.0.1:{4301 + member}", f"--admin-addr=127.0.0.1:{6301 + member}"]
-            if members:
-                flags += [f"--replication-members={','.join(peers)}", f"--replication-self={peers[member]}"]
-            stack.enter_context(running(SERVER, f"--data-dir={here / str(member)}", *flags))
-        leader = wait_for("a leader", lambda: [f"127.0.0.1:{4301 + member}" for member in servers if leads(member)])[0]
-        if is_archived:
-            stack.enter_context(running(CLIENT, "--addr", leader, "archive", here / "target"))
-            wait_until_archived()
-        yield leader, here
 
 
 def write(address: str, seconds: int, *flags: str) -> dict:
