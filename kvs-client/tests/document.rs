@@ -1,5 +1,5 @@
-//! Tests docs/client.md: runs each of its examples with bash, in a temporary directory and against a real server. Also
-//! checks that this page or docs/kubectl-kvs.md documents every command, flag and exit code.
+//! Tests docs/reference/client.md: runs each of its examples with bash, in a temporary directory and against a real server. Also
+//! checks that this page or docs/reference/kubectl-kvs.md documents every command, flag and exit code.
 use crate::support;
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use support::console::{Example, examples, fits};
 use support::{Server, client, run};
 
-const DOCUMENT: &str = concat!(include_str!("../../docs/client.md"), include_str!("../../docs/kubectl-kvs.md"));
+const DOCUMENT: &str = concat!(include_str!("../../docs/reference/client.md"), include_str!("../../docs/reference/kubectl-kvs.md"));
 
 #[test]
 fn every_example_prints_the_documented_output() {
@@ -23,7 +23,7 @@ fn every_example_prints_the_documented_output() {
     let examples = examples(DOCUMENT);
     assert!(examples.len() > 30, "{}", examples.len());
     for Example { line, command, printed } in examples {
-        let place = format!("docs/client.md:{line}: {command}");
+        let place = format!("docs/reference/client.md:{line}: {command}");
         // Redirect standard error to standard output to keep the order of the lines.
         let mut shell = Command::new("bash");
         shell.args(["--norc", "-c", &format!("exec 2>&1; {command}")]).current_dir(here.path()).stdin(Stdio::null());

@@ -1,7 +1,7 @@
 //! Runs the documentation's example commands in a shell, in this order:
 //! * the first command of README.md;
 //! * the examples of docs/install.md;
-//! * the commands of docs/server.md for a stopped server.
+//! * the commands of docs/reference/server.md for a stopped server.
 //!
 //! The test differs from the documents in two ways. It uses another port, to avoid conflicts with other servers, and it
 //! uses programs that are already built.
@@ -18,7 +18,7 @@ use support::{Server, free_address, poll};
 
 const README: &str = include_str!("../../README.md");
 const INSTALL: &str = include_str!("../../docs/install.md");
-const COMMANDS: &str = include_str!("../../docs/server.md");
+const COMMANDS: &str = include_str!("../../docs/reference/server.md");
 /// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
 
@@ -80,7 +80,7 @@ fn the_documented_tour_and_maintenance_commands_work() {
         let line = line.replace("other:4000", &other.addr.to_string()).replace(" /backups", " backups");
         let command = format!("set -euo pipefail; PATH=target/quick:$PATH\n{line}\necho 'all well'");
         let printed = shell(&directory, &addr.to_string(), &command);
-        assert!(printed.ends_with("all well\n"), "docs/server.md: {line}\n{printed}");
+        assert!(printed.ends_with("all well\n"), "docs/reference/server.md: {line}\n{printed}");
     }
     other.run(["get", "k"]).assert_prints("v\n");
 }

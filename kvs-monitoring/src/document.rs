@@ -36,11 +36,11 @@ With several stores selected, each tile shows the worst store, and the counts ar
 
 ## Queues
 
-The row Queues of the overview has the depth of the [queues that you name](queues.md). The picture lacks it.
+The row Queues of the overview has the depth of the [queues that you name](reference/queues.md). The picture lacks it.
 
 ## Stores with shards
 
-The row Shards of the overview has the slots, keys, requests and CPU time of each [shard](shards.md), and the progress of moves. The
+The row Shards of the overview has the slots, keys, requests and CPU time of each [shard](reference/shards.md), and the progress of moves. The
 picture lacks it, because its store has no shards. For the store `orders`, this row includes `orders-s1` and the other shards. In all other
 rows, each shard is a store of its own. Outside of Kubernetes, give the servers of shard N the label `kvsstore` with the value `NAME-sN`, and
 those of shard 0 `NAME`. The alerts need these labels, too.

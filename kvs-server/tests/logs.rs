@@ -1,4 +1,4 @@
-//! The server's log. Each line is JSON, even under adverse conditions. docs/logs.md describes every field that the
+//! The server's log. Each line is JSON, even under adverse conditions. docs/reference/logs.md describes every field that the
 //! server or the operator can write. Requests are not delayed if the log's reader stalls.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -17,21 +17,21 @@ use support::secure::{Talk, client_config};
 use support::{Process, Wire, until};
 use tempfile::tempdir;
 
-/// The heading of the section in docs/logs.md that lists the fields common to all lines.
+/// The heading of the section in docs/reference/logs.md that lists the fields common to all lines.
 const EVERY_LINE: &str = "Every line";
 
-/// The log fields that docs/logs.md lists for `program`, including the fields common to all programs.
+/// The log fields that docs/reference/logs.md lists for `program`, including the fields common to all programs.
 fn documented(program: &str) -> BTreeSet<String> {
-    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/logs.md")).unwrap();
+    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/logs.md")).unwrap();
     let section = |title: &str| {
         let found = text.split("\n## ").find_map(|section| section.strip_prefix(title)?.strip_prefix('\n'));
-        let lines = found.unwrap_or_else(|| panic!("docs/logs.md has no section {title}")).lines();
+        let lines = found.unwrap_or_else(|| panic!("docs/reference/logs.md has no section {title}")).lines();
         let names = lines.filter_map(|line| line.strip_prefix("| `")?.split('`').next());
         names.map(str::to_owned).collect::<BTreeSet<_>>()
     };
     let (common, own) = (section(EVERY_LINE), section(program));
     let twice: Vec<&String> = common.intersection(&own).collect();
-    assert!(twice.is_empty(), "docs/logs.md has {twice:?} twice");
+    assert!(twice.is_empty(), "docs/reference/logs.md has {twice:?} twice");
     &common | &own
 }
 
@@ -87,7 +87,7 @@ fn log_lines_are_json_with_documented_fields_and_no_keys_or_values() {
 
     let (found, known) = (fields(&log), documented("Server"));
     let unknown: Vec<&String> = found.difference(&known).collect();
-    assert!(unknown.is_empty(), "docs/logs.md lacks {unknown:?}");
+    assert!(unknown.is_empty(), "docs/reference/logs.md lacks {unknown:?}");
     for expected in ["timestamp", "level", "message", "error", "failed", "id", "log_us", "addr", "data_dir"] {
         assert!(found.contains(expected), "the run has no line with {expected}: {found:?}");
     }
@@ -135,7 +135,7 @@ fn fields_of_sources(directory: &Path, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Checks that the log calls in `sources` use exactly the fields that docs/logs.md lists for `program`.
+/// Checks that the log calls in `sources` use exactly the fields that docs/reference/logs.md lists for `program`.
 fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str]) {
     let mut found = BTreeSet::new();
     for directory in sources {
@@ -146,10 +146,10 @@ fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str])
     }
     let known = documented(program);
     let unknown: Vec<&String> = found.difference(&known).collect();
-    assert!(unknown.is_empty(), "the section {program} of docs/logs.md lacks {unknown:?}");
+    assert!(unknown.is_empty(), "the section {program} of docs/reference/logs.md lacks {unknown:?}");
     found.extend(["timestamp", "level", "target", "message"].map(str::to_owned));
     let gone: Vec<&String> = known.difference(&found).collect();
-    assert!(gone.is_empty(), "the section {program} of docs/logs.md lists the unused fields {gone:?}");
+    assert!(gone.is_empty(), "the section {program} of docs/reference/logs.md lists the unused fields {gone:?}");
 }
 
 #[test]

@@ -220,7 +220,7 @@ pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
 /// A node without a kubelet, for the commands about lost nodes.
 const LOST_NODE: &str = "lost-node";
 
-/// Runs each Kubernetes command in docs/troubleshooting.md, docs/runbooks.md and docs/connect.md once. The target is a
+/// Runs each Kubernetes command in docs/reference/troubleshooting.md, docs/runbooks.md and docs/connect.md once. The target is a
 /// store with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these pages.
 pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
     foreign_crds(&namespace, &["create"]).succeed().await?;
@@ -299,7 +299,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
 
 /// The distinct commands of the troubleshooting pages, with values for their placeholders.
 fn troubleshooting_commands(values: &[(&str, &str)]) -> Result<BTreeSet<String>, Failure> {
-    let mut steps = Page::read("docs/troubleshooting.md")?.steps();
+    let mut steps = Page::read("docs/reference/troubleshooting.md")?.steps();
     steps.extend(Page::read("docs/runbooks.md")?.steps());
     let lines = steps.into_iter().filter_map(|step| match step {
         Step::Command(line) => Some(line),

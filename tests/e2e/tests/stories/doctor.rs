@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::{access, corruption};
 
-/// The time limit for each diagnosis, as documented in docs/kubectl-kvs.md.
+/// The time limit for each diagnosis, as documented in docs/reference/kubectl-kvs.md.
 const PROMISED_LIMIT: Duration = Duration::from_secs(5);
 /// The size of a value in bytes. `MAX_VALUES` such values are enough to fill the preallocated segments.
 const VALUE_BYTES: usize = 1_000_000;

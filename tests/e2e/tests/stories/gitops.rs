@@ -196,7 +196,7 @@ impl User {
 
 /// The commands in the manual of the plugin.
 fn documented_commands() -> Result<BTreeSet<String>, Failure> {
-    let code = Page::read("docs/kubectl-kvs.md")?.take_section("Commands")?.inline_code();
+    let code = Page::read("docs/reference/kubectl-kvs.md")?.take_section("Commands")?.inline_code();
     let commands = code.iter().filter_map(|code| code.split_once(" NAME")).map(|(command, _)| command.to_owned());
     Ok(commands.filter(|command| !command.starts_with('-')).collect())
 }

@@ -127,7 +127,7 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
 /// The documents' code snippets that mention a metric.
 fn documented_queries() -> Result<BTreeSet<String>, Failure> {
     let mut queries = BTreeSet::new();
-    for path in ["docs/production.md", "docs/runbooks.md", "docs/troubleshooting.md"] {
+    for path in ["docs/production.md", "docs/runbooks.md", "docs/reference/troubleshooting.md"] {
         queries.extend(Page::read(path)?.inline_code().into_iter().filter(|code| !metrics::named_in(code).is_empty()));
     }
     assert!(queries.len() >= 30, "the documents have only these queries: {queries:?}");
