@@ -1,5 +1,5 @@
 # A nightly backup of the store `orders` to a separate volume, which keeps the last seven backups, and a store that is
-# restored from a backup. docs/backup.md explains it.
+# restored from a backup. docs/reference/backups.md explains it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

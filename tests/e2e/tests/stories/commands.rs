@@ -116,7 +116,7 @@ async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) ->
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
 }
 
-/// Runs the commands of docs/backup.md, with the endpoint and the keys of the test's S3 server.
+/// Runs the commands of docs/reference/backups.md, with the endpoint and the keys of the test's S3 server.
 pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "http").await?;
     let orders = store_with_one_key(&namespace).await?;
@@ -124,9 +124,8 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let pvc = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: orders-backups}, \
         spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 128Mi}}}}";
     namespace.apply(pvc).await?;
-    let page = Page::read("docs/backup.md")?.with("https://s3.example", &server.endpoint);
+    let page = Page::read("docs/reference/backups.md")?.with("https://s3.example", &server.endpoint);
     let mut page = page.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}"));
-    page.take_section(GOING_BACK)?;
     let restores = page.take_section("Start a store from a backup")?;
     let lost_cluster = page.take_section("Restore a lost cluster")?;
 
