@@ -10,7 +10,7 @@ use support::console::{Example, examples, fits};
 use support::redis::{run_commands, servers};
 use support::{Outcome, Server, fake, programs, run};
 
-const DOCUMENT: &str = include_str!("../../docs/redis-migration.md");
+const DOCUMENT: &str = include_str!("../../docs/reference/redis-copies.md");
 const PASSWORD: &str = "p@ss/word";
 
 /// Runs an import, and returns its standard error.
@@ -104,7 +104,7 @@ fn keys_are_copied_from_a_redis_cluster_node() {
     assert!(import(&server, &["--from-redis", &url, "--all-databases"]).starts_with("imported 3 keys"));
 }
 
-/// Runs the examples of docs/redis-migration.md.
+/// Runs the examples of docs/reference/redis-copies.md.
 #[test]
 #[ignore = "needs Redis"]
 fn the_documented_migration_from_redis_and_back_works() {
@@ -119,7 +119,7 @@ fn the_documented_migration_from_redis_and_back_works() {
         let outcome = run(shell.env("KVS_ADDR", server.addr.to_string()));
         let found: Vec<&str> = outcome.text().lines().collect();
         let is_same = found.len() == printed.len() && printed.iter().zip(&found).all(|(want, found)| fits(want, found));
-        assert!(is_same, "docs/redis-migration.md:{line}: {command}\n{found:?}");
+        assert!(is_same, "docs/reference/redis-copies.md:{line}: {command}\n{found:?}");
     }
     assert!(run_commands(redis.addr, "EXISTS session/17 l\nTTL b").starts_with(":1\r\n:9"));
 }
