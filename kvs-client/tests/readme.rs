@@ -1,6 +1,6 @@
 //! Runs the documentation's example commands in a shell, in this order:
 //! * the first command of README.md;
-//! * the examples of docs/install.md;
+//! * the examples of docs/reference/builds.md;
 //! * the commands of docs/reference/server.md for a stopped server.
 //!
 //! The test differs from the documents in two ways. It uses another port, to avoid conflicts with other servers, and it
@@ -17,7 +17,7 @@ use support::console::{Example, examples};
 use support::{Server, free_address, poll};
 
 const README: &str = include_str!("../../README.md");
-const INSTALL: &str = include_str!("../../docs/install.md");
+const INSTALL: &str = include_str!("../../docs/reference/builds.md");
 const COMMANDS: &str = include_str!("../../docs/reference/server.md");
 /// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
@@ -65,7 +65,7 @@ fn the_documented_tour_and_maintenance_commands_work() {
     assert_eq!(found.len(), examples.len(), "{printed}");
     for (Example { line, command, printed: wanted }, found) in examples.iter().zip(&found) {
         let wanted: String = wanted.iter().map(|line| format!("{line}\n")).collect();
-        assert_eq!(without_names(found), without_names(&wanted), "docs/install.md:{line}: {command}");
+        assert_eq!(without_names(found), without_names(&wanted), "docs/reference/builds.md:{line}: {command}");
     }
 
     let stop = "kill $(cat kvs-server.pid)";

@@ -55,7 +55,7 @@ sudo() { "\$@"; }
 eventually systemctl start dbus
 # On a machine, systemd does this itself. Credentials need it.
 mount --make-rshared /
-$(block "$install" sh "## Linux with systemd" | sed 's/^kvs-client/eventually &/')
+$(block "$pages/docs/linux.md" sh "## 1. Install the server" | sed 's/^kvs-client/eventually &/')
 kvs-client set kept yes
 test -e /usr/share/doc/aryavarth-kvs/docs/runbooks.md
 dpkg --verify aryavarth-kvs | (! grep .)
@@ -69,7 +69,7 @@ dpkg --install dist/*.deb
 mkdir -p /etc/kvs /etc/systemd/system/kvs-server.service.d
 (umask 077; od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >/etc/kvs/tokens)
 echo KVS_ADDR=0.0.0.0:4100 >/etc/default/kvs-server
-echo '$(block "$install" ini)' >/etc/systemd/system/kvs-server.service.d/override.conf
+echo '$(block "$pages/docs/linux.md" ini)' >/etc/systemd/system/kvs-server.service.d/override.conf
 systemctl daemon-reload
 systemctl restart kvs-server
 eventually kvs-client --addr 127.0.0.1:4100 --token-file /etc/kvs/tokens exists kept
