@@ -61,5 +61,5 @@ bench-client: ## measures how fast the client starts and imports
 	@scripts/bench-client
 dashboards: ## regenerates the pictures of the dashboards
 	@scripts/dashboards
-screenshot: ## takes the picture of the status page in the README
+screenshot: ## takes the picture of the status page for the manual
 	@scripts/screenshot

@@ -1,4 +1,4 @@
-// Takes the README's picture of the status page: the leader of three members with an archive, after 40 s of load.
+// Takes the manual's picture of the status page: the leader of three members with an archive, after 40 s of load.
 
 const { Servers, launchBrowser } = require("./servers.js");
 
