@@ -1,5 +1,5 @@
-//! Tests docs/reference/client.md: runs each of its examples with bash, in a temporary directory and against a real server. Also
-//! checks that this page or docs/reference/kubectl-kvs.md documents every command, flag and exit code.
+//! Tests docs/reference/client.md: runs each of its examples with bash, in a temporary directory and against a real
+//! server. Also checks that this page or docs/reference/kubectl-kvs.md documents every command, flag and exit code.
 use crate::support;
 
 use std::path::Path;
@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 use support::console::{Example, examples, fits};
 use support::{Server, client, run};
 
-const DOCUMENT: &str = concat!(include_str!("../../docs/reference/client.md"), include_str!("../../docs/reference/kubectl-kvs.md"));
+const DOCUMENT: &str =
+    concat!(include_str!("../../docs/reference/client.md"), include_str!("../../docs/reference/kubectl-kvs.md"));
 
 #[test]
 fn every_example_prints_the_documented_output() {

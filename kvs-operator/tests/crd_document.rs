@@ -7,7 +7,8 @@ use std::path::Path;
 use serde::Deserialize as _;
 use serde_yaml::Value;
 
-/// Collects the leaf fields of `schema` in `found`. Each field's default is formatted as in docs/reference/resources.md.
+/// Collects the leaf fields of `schema` in `found`. Each field's default is formatted as in
+/// docs/reference/resources.md.
 fn fields(schema: &Value, path: &str, found: &mut Vec<(String, String)>) {
     for (name, field) in schema["properties"].as_mapping().into_iter().flatten() {
         let path = format!("{path}{}", name.as_str().unwrap());

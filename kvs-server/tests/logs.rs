@@ -1,5 +1,5 @@
-//! The server's log. Each line is JSON, even under adverse conditions. docs/reference/logs.md describes every field that the
-//! server or the operator can write. Requests are not delayed if the log's reader stalls.
+//! The server's log. Each line is JSON, even under adverse conditions. docs/reference/logs.md describes every field
+//! that the server or the operator can write. Requests are not delayed if the log's reader stalls.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;

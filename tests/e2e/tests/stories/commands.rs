@@ -219,8 +219,9 @@ pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
 /// A node without a kubelet, for the commands about lost nodes.
 const LOST_NODE: &str = "lost-node";
 
-/// Runs each Kubernetes command in docs/reference/troubleshooting.md, docs/runbooks.md and docs/connect.md once. The target is a
-/// store with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these pages.
+/// Runs each Kubernetes command in docs/reference/troubleshooting.md, docs/runbooks.md and docs/connect.md once. The
+/// target is a store with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these
+/// pages.
 pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
     foreign_crds(&namespace, &["create"]).succeed().await?;
     namespace.apply(format!("{{apiVersion: v1, kind: Node, metadata: {{name: {LOST_NODE}}}}}")).await?;
