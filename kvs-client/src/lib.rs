@@ -1,8 +1,9 @@
 //! Implements `kvs-client` and `kubectl kvs`, the command-line clients of Aryavarth KVS.
 //!
-//! `arguments` parses the command line, and `output` prints the results. Between them runs one of three programs:
+//! `arguments` parses the command line, and `output` prints the results. Between them runs one of four programs:
 //! * `shell`: the commands for keys, the status and the prompt.
-//! * `transfer`: import, export, backup, archive, and the restore of some keys.
+//! * `transfer`: import and export.
+//! * `recovery`: backup, archive, history, the restore of some keys, and hand-over.
 //! * `kubernetes`: `kubectl kvs`.
 //!
 //! All reach a store through `connection`.
@@ -31,6 +32,7 @@ mod interrupt;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod output;
+mod recovery;
 mod shell;
 mod transfer;
 
@@ -45,8 +47,9 @@ use connection::shards::Router;
 use error::Error;
 use input::Input;
 use output::Output;
+use recovery::{archive, backup, history, restore};
 use shell::{bench, command, forfeit, manual, prompt};
-use transfer::{archive, backup, export, history, import, restore};
+use transfer::{export, import};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {

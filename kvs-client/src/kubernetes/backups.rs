@@ -32,7 +32,7 @@ use crate::error::Error;
 use crate::escape;
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
-use crate::transfer::backup::archived::{Resolved, Summary};
+use crate::recovery::backup::archived::{Resolved, Summary};
 
 /// The name of the Job's container.
 const CONTAINER: &str = "backups";

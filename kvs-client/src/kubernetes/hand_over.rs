@@ -18,7 +18,7 @@ use crate::connection::api_server::Cluster;
 use crate::connection::session::Session;
 use crate::error::Error;
 use crate::output::{Output, print_info};
-use crate::transfer::archive::hand_over::{self, Cut};
+use crate::recovery::archive::hand_over::{self, Cut};
 
 /// Hands a running store over.
 pub(super) async fn planned(

@@ -14,7 +14,7 @@ use crate::cluster::StoreName;
 use crate::connection::api_server::Cluster;
 use crate::error::Error;
 use crate::output::{Output, print_info};
-use crate::transfer::history;
+use crate::recovery::history;
 
 /// Prints the history, oldest first.
 pub(super) async fn run(

@@ -1,5 +1,5 @@
 //! `restore --key`, `--prefix` and `--db`: starts a scratch store with the old data, and exports the wanted keys from it.
-//! `transfer::restore` then imports them into the running store.
+//! `recovery::restore` then imports them into the running store.
 //!
 //! Invariants: the scratch store is deleted before the user is asked. If this process is killed, Kubernetes deletes it
 //! later, with the Job that owns it. Values pass only through forwarded ports.
@@ -27,9 +27,9 @@ use crate::connection::store::Store;
 use crate::error::Error;
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
+use crate::recovery::restore::KeyRestore;
 use crate::transfer::export;
 use crate::transfer::import::OldKeys;
-use crate::transfer::restore::KeyRestore;
 
 /// A scratch store outlives `--wait` by at most this time.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3_600);

@@ -20,7 +20,7 @@ use crate::connection::api_server::{Cluster, Condition, STORE, StoreObject};
 use crate::error::Error;
 use crate::interrupt::DeferredSignals;
 use crate::output::print_info;
-use crate::transfer::restore::Report;
+use crate::recovery::restore::Report;
 
 /// How many bytes of the store's name are part of the scratch store's name.
 const NAME_PREFIX_BYTES: usize = 24;

@@ -22,8 +22,8 @@ use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::escape;
 use crate::output::print_info;
-use crate::transfer::backup::archived::Resolved;
-use crate::transfer::restore::CHANGES_WAIT;
+use crate::recovery::backup::archived::Resolved;
+use crate::recovery::restore::CHANGES_WAIT;
 
 /// The archiver uploads the log of an idle store within this time.
 const IDLE_WAIT: Duration = Duration::from_secs(75);

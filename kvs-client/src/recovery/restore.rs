@@ -21,8 +21,8 @@ use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::output::{Output, print_info};
-use crate::transfer::archive::entries_after;
-use crate::transfer::backup::archived::Resolved;
+use crate::recovery::archive::entries_after;
+use crate::recovery::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
 pub(crate) use plan::KeyRestore;

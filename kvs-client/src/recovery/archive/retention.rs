@@ -17,7 +17,8 @@ use kvs_protocol::shards::Slots;
 use super::state::State;
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::output::print_info;
-use crate::transfer::{backup, files};
+use crate::recovery::backup;
+use crate::transfer::files;
 
 /// The longest time between two listings.
 const MAX_INTERVAL: Duration = Duration::from_hours(1);

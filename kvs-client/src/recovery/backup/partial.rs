@@ -141,7 +141,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::transfer::backup::existing;
+    use crate::recovery::backup::existing;
 
     fn at(path: &Path) -> Location {
         Location::Local(path.to_owned())

@@ -9,7 +9,7 @@ use kvs_protocol::{BackupPart, ErrorCode, WireError};
 
 use crate::connection::session::Session;
 use crate::error::Error;
-use crate::transfer::backup::stream;
+use crate::recovery::backup::stream;
 
 /// An entry of a timeline.
 #[derive(Clone, Copy, Default)]

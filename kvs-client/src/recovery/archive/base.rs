@@ -20,7 +20,7 @@ use super::state::{State, in_thread};
 use crate::connection::session::Session;
 use crate::error::{Error, cannot_read};
 use crate::output::print_info;
-use crate::transfer::backup::{self, directory};
+use crate::recovery::backup::{self, directory};
 
 /// The longest time between two bases.
 const MAX_AGE: Duration = Duration::from_hours(24);

@@ -30,7 +30,7 @@ use crate::connection::session::Session;
 use crate::connection::shards::status;
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::output::{Output, print_info};
-use crate::transfer::backup::job::write_termination_log;
+use crate::recovery::backup::job::write_termination_log;
 
 /// How often the command asks whether the archive has ended.
 const POLL: Duration = Duration::from_millis(250);

@@ -15,7 +15,7 @@ use kvs_protocol::termination::Refusal;
 use crate::connection::session::Session;
 use crate::error::{Error, cannot_write};
 use crate::output::print_info;
-use crate::transfer::archive::page;
+use crate::recovery::archive::page;
 
 /// How often the command looks for the response.
 const POLL: Duration = Duration::from_millis(250);

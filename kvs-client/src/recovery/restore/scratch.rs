@@ -17,8 +17,8 @@ use tokio::process::Command;
 use super::Report;
 use crate::error::{Error, cannot_write};
 use crate::interrupt::DeferredSignals;
+use crate::recovery::server_program::{self, SERVER, cannot_run};
 use crate::transfer::import::OldKeys;
-use crate::transfer::server_program::{self, SERVER, cannot_run};
 
 /// The start of the directory's name.
 const PREFIX: &str = "kvs-client-scratch-";
