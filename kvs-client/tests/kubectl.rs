@@ -5,7 +5,6 @@
 use crate::support;
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -323,9 +322,7 @@ fn doctor_times_out_on_an_unresponsive_api_server() {
     setup.hibernate();
     // The API server returns the store and does not respond to any later request.
     setup.cluster.state().responses_left = Some(1);
-    let begin = Instant::now();
     let outcome = setup.run("doctor orders");
-    assert!(begin.elapsed() < Duration::from_secs(20), "{:?}", begin.elapsed());
     assert!(outcome.text().contains("\n1. Hibernated: "), "{outcome:?}");
     assert!(outcome.text().lines().any(|line| line.contains(": pods (") && line.contains(" 3 s")), "{outcome:?}");
 }

@@ -355,6 +355,26 @@ fn judge_expelled(servers: &Servers) -> usize {
     clients.len()
 }
 
+/// On a busy machine, one shutdown covers only some of the cells, and the next shutdown repeats the others. Fewer cells
+/// take less time to send. Returns the number of cells.
+fn judge_all_draining() -> usize {
+    let mut remaining = Cell::all(State::Draining);
+    let count = remaining.len();
+    while !remaining.is_empty() {
+        let mut batch = remaining.len();
+        until("a request is pending during a shutdown", || {
+            let too_early = judge_draining(&remaining[..batch]);
+            if too_early.len() == batch {
+                batch = batch.div_ceil(4);
+                return None;
+            }
+            remaining.splice(..batch, too_early);
+            Some(())
+        });
+    }
+    count
+}
+
 /// Sends the requests of `cells` to servers that are shutting down. Failed authentication attempts precede each request
 /// and delay it until the shutdown has begun.
 ///
@@ -433,13 +453,7 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
     judged += judge_all(&servers, others_permitted.into_iter().map(connect).collect());
 
     // Finally, servers that are shutting down: permissions are still checked, and permitted requests still run.
-    // On a busy machine, one shutdown covers only some of the cells. The next shutdown repeats the remaining cells.
-    let mut remaining = Cell::all(State::Draining);
-    let draining = remaining.len();
-    until("each request is pending during a shutdown", || {
-        remaining = judge_draining(&remaining);
-        remaining.is_empty().then_some(())
-    });
+    let draining = judge_all_draining();
     judged += draining;
     support::say(&format!("{judged} combinations were checked, {draining} of them during a shutdown"));
     assert!(judged >= 1_000, "{judged}");

@@ -4,7 +4,7 @@
 use crate::support;
 
 use std::io::Write as _;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier, Mutex};
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,8 @@ struct Switched {
     poisoned: Arc<AtomicBool>,
     /// While this is `Some`, sets are held here instead of being completed.
     held: Arc<Mutex<Option<Held>>>,
+    /// If this is `Some`, enqueued operations stay here until the server requests a commit.
+    uncommitted: Option<Arc<Mutex<Held>>>,
     /// A clear blocks at this barrier twice: when it begins, and before it ends.
     clears: Option<Arc<Barrier>>,
 }
@@ -75,6 +77,21 @@ impl KvsEngine for Switched {
             return held.push((operation, completion));
         }
         self.memory.submit(operation, completion);
+    }
+
+    fn enqueue(&self, operation: Operation, completion: Completion) {
+        match &self.uncommitted {
+            Some(uncommitted) => uncommitted.lock().unwrap().push((operation, completion)),
+            None => self.submit(operation, completion),
+        }
+    }
+
+    fn kick(&self) {
+        let Some(uncommitted) = &self.uncommitted else { return };
+        let operations = std::mem::take(&mut *uncommitted.lock().unwrap());
+        for (operation, completion) in operations {
+            self.submit(operation, completion);
+        }
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
@@ -203,46 +220,54 @@ fn a_disk_failure_during_shutdown_is_recorded() {
     assert!(note.contains("a test pulled the disk"), "{note}");
 }
 
+/// A scan runs on another thread, so the server must request a commit for the preceding write first. A real log would
+/// delay that write until its periodic check. This engine has no such check, so the write would never complete.
+#[test]
+fn a_write_does_not_wait_for_the_scan_behind_it() {
+    for strategy in PoolStrategy::ALL {
+        let server = Embedded::start(Switched { uncommitted: Some(Arc::default()), ..Switched::default() }, *strategy);
+        let mut client = Wire::connect(server.addr);
+        for round in 0..40 {
+            client.send("{\"set\":{\"key\":\"before\",\"value\":\"v\"}}\n{\"scan\":{\"prefix\":\"other\"}}\n");
+            assert_eq!(client.line().unwrap(), r#"{"ok":null}"#, "{strategy} {round}: set");
+            assert_eq!(client.line().unwrap(), r#"{"ok":{"entries":[],"cursor":null}}"#, "{strategy} {round}: scan");
+        }
+        server.stop().unwrap();
+    }
+}
+
 /// The number of writes that share an fsync depends on the number of waiting clients, not on the number of workers.
 #[test]
 fn writes_of_many_connections_share_fsyncs_with_every_strategy() {
     const CLIENTS: u64 = 64;
-    const SETS: u64 = 10;
     for strategy in PoolStrategy::ALL {
-        let syncs = Arc::new(AtomicU64::new(0));
+        let disk = Arc::new(Mutex::new(()));
         let storage = {
-            let syncs = Arc::clone(&syncs);
+            let disk = Arc::clone(&disk);
             Hooked::new(&MemoryStorage::new(), move |call, file| {
                 if call == "sync" && file.ends_with(".log") {
-                    syncs.fetch_add(1, Ordering::SeqCst);
-                    // The fsync takes so long that all other clients can send their requests meanwhile, even on a slow
-                    // machine.
-                    std::thread::sleep(Duration::from_millis(100));
+                    drop(disk.lock());
                 }
                 Ok(())
             })
         };
-        let server = Embedded::start(KvStore::open_storage(storage, Options::default()).unwrap(), *strategy);
-        let before = syncs.load(Ordering::SeqCst);
-        std::thread::scope(|scope| {
-            for client in 0..CLIENTS {
-                let mut wire = Wire::connect(server.addr);
-                scope.spawn(move || {
-                    for number in 0..SETS {
-                        let set = format!("{{\"set\":{{\"key\":\"{client}/{number}\",\"value\":\"v\"}}}}");
-                        assert_eq!(wire.ask(&set), r#"{"ok":null}"#);
-                    }
-                });
-            }
-        });
-        let took = syncs.load(Ordering::SeqCst) - before;
-        let shared = (CLIENTS * SETS) / took.max(1);
-        say(&format!(
-            "{strategy}: {} sets of {CLIENTS} clients took {took} fsyncs, {shared} sets per fsync",
-            CLIENTS * SETS
-        ));
-        // If the two workers blocked during fsync, each fsync would cover only two writes.
-        assert!(shared >= CLIENTS / 4, "{strategy}: only {shared} sets per fsync");
+        let store = KvStore::open_storage(storage, Options::default()).unwrap();
+        let server = Embedded::start(store.clone(), *strategy);
+        let mut clients: Vec<Wire> = (0..CLIENTS).map(|_| Wire::connect(server.addr)).collect();
+        assert_eq!(clients[0].ask(r#"{"set":{"key":"first","value":"v"}}"#), r#"{"ok":null}"#);
+        let before = store.stats();
+        let stalled_disk = disk.lock().unwrap();
+        for (number, client) in (1..).zip(&mut clients) {
+            client.send(format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"v\"}}}}\n"));
+            // If the two workers blocked during an fsync, the third write would not arrive.
+            until("the store has the write", || (store.stats().keys == before.keys + number).then_some(()));
+        }
+        drop(stalled_disk);
+        for client in &mut clients {
+            assert_eq!(client.line().unwrap(), r#"{"ok":null}"#, "{strategy}");
+        }
+        let syncs = store.stats().syncs - before.syncs;
+        assert!((1..=2).contains(&syncs), "{strategy}: {CLIENTS} sets took {syncs} fsyncs");
         server.stop().unwrap();
     }
 }

@@ -365,7 +365,6 @@ fn small_values_pass_stalled_readers(pool: &str) {
         .collect();
     let nearly_all = 0.95 * IN_FLIGHT_BYTES as f64;
     until("the clients use nearly all memory", || (server.metric("kvs_in_flight_bytes") > nearly_all).then_some(()));
-    let began = Instant::now();
     // Send three single gets, and then a pipeline of gets.
     for count in [1, 1, 1, PIPELINE] {
         client.send("{\"get\":{\"key\":\"short\"}}\n".repeat(count));
@@ -374,10 +373,10 @@ fn small_values_pass_stalled_readers(pool: &str) {
             assert_eq!(response.len(), SHORT_BYTES + 9, "{pool}: {}", &response[..100.min(response.len())]);
         }
     }
+    // This wait is shorter than `WRITE_DEADLINE`, so only the shortened deadline can free the memory.
     until("large values are sent again", || {
         (client.ask("{\"get\":{\"key\":\"long\"}}").len() == LONG_BYTES + 9).then_some(())
     });
-    assert!(began.elapsed() < 2 * UNTAKEN_DEADLINE, "{pool}: large values were blocked for {:?}", began.elapsed());
 }
 
 /// A connection must release its memory reservation after a large value. Otherwise a client that continues with small

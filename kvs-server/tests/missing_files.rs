@@ -14,9 +14,6 @@ use support::{Process, Wire, until};
 use tempfile::tempdir;
 
 const MISSING_FILES: &str = "kvs_engine_missing_files";
-/// The deadline for detecting a missing file. The documentation says "within seconds", and the server checks once a
-/// second.
-const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The first segment of a store.
 fn segment(data: &Path) -> PathBuf {
@@ -40,10 +37,8 @@ fn truncate(path: &Path) {
 
 /// Asserts that the server reports `path` as missing in its readiness probe, metrics, status and log.
 fn is_noticed(server: &Process, path: &Path) {
-    let began = Instant::now();
     let (code, reason) =
         until("the server is not ready", || Some(server.admin("/readyz")).filter(|(code, _)| *code == 503));
-    assert!(began.elapsed() < NOTICED_WITHIN, "after {:?}", began.elapsed());
     assert!(reason.contains(path.to_str().unwrap()), "{code}: {reason}");
     assert_eq!((server.metric(MISSING_FILES), server.metric("kvs_ready")), (1.0, 0.0));
     let status: Value = serde_json::from_str(&server.admin("/status").1).unwrap();

@@ -6,7 +6,7 @@ use crate::support;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::net::Shutdown;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvs_commands::limits::MAX_ATOMIC_KEYS;
 use kvs_engine::MemoryEngine;
@@ -14,7 +14,7 @@ use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::limits::KEYS_BYTES;
 use kvs_testing::resp::{Client, Reply, bulk, command, is_error, ok};
-use support::{Embedded, PATIENCE, Process, Wire, until};
+use support::{Embedded, Process, Wire, until};
 use tempfile::tempdir;
 
 fn words<const N: usize>(words: [&str; N]) -> Vec<u8> {
@@ -182,9 +182,8 @@ fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
 fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
-    let began = Instant::now();
     // DEL and EXISTS send one response after the last key, so no socket write wakes the connection before then. The
-    // server must still process all keys, even if it runs them one at a time.
+    // server must still process all keys, even if it runs them one at a time. After a stall, no response arrives.
     for keys in [MAX_ATOMIC_KEYS, MAX_ATOMIC_KEYS + 1, 2 * MAX_ATOMIC_KEYS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
@@ -195,7 +194,6 @@ fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     client.send(command(&[vec!["DEL"], vec!["k"; 2 * MAX_ATOMIC_KEYS]].concat()));
     client.stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(client.reply(), Some(Reply::Number(0)));
-    assert!(began.elapsed() < PATIENCE / 2, "{:?}", began.elapsed());
     server.stop().unwrap();
 }
 

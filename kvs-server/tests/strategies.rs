@@ -5,7 +5,6 @@ use crate::support;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use kvs_engine::{KvStore, KvsEngine, MemoryEngine};
 use kvs_protocol::names::PoolStrategy;
@@ -42,7 +41,6 @@ fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, scenario: fn(&Embedded, &st
 stories!(
     basic_verbs_return_the_expected_responses,
     a_pipeline_reads_its_own_writes,
-    a_write_does_not_wait_for_the_scan_behind_it,
     only_one_of_concurrent_removes_succeeds,
     reads_are_monotonic,
     large_and_small_values_mix_in_a_pipeline,
@@ -104,22 +102,6 @@ fn a_pipeline_reads_its_own_writes(server: &Embedded, strategy: &str) {
             });
         }
     });
-}
-
-/// A scan runs on another thread, so the server must request a commit for the preceding write first. Otherwise, the
-/// write would wait up to a second for the log's periodic check.
-fn a_write_does_not_wait_for_the_scan_behind_it(server: &Embedded, strategy: &str) {
-    const ROUNDS: u32 = 40;
-    let mut client = Wire::connect(server.addr);
-    let began = Instant::now();
-    for round in 0..ROUNDS {
-        client.send(format!(
-            "{{\"set\":{{\"key\":\"before\",\"value\":\"{round}\"}}}}\n{{\"scan\":{{\"prefix\":\"other\"}}}}\n"
-        ));
-        assert_eq!(client.line().unwrap(), r#"{"ok":null}"#, "{strategy} {round}: set");
-        assert_eq!(client.line().unwrap(), r#"{"ok":{"entries":[],"cursor":null}}"#, "{strategy} {round}: scan");
-    }
-    assert!(began.elapsed() < Duration::from_secs(10), "{strategy}: {ROUNDS} writes took {:?}", began.elapsed());
 }
 
 /// Many connections set, get and remove one key in pipelines. Between two sets, at most one remove succeeds.
