@@ -26,8 +26,8 @@ mod redis_tls;
 mod security;
 mod shard_backups;
 mod shards;
-#[cfg(feature = "kubernetes")]
 mod status;
+#[cfg(feature = "kubernetes")]
 mod store;
 mod support;
 mod terminal;
