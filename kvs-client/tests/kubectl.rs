@@ -720,3 +720,32 @@ fn a_restore_in_place_says_whether_the_archive_has_the_restored_data() {
         assert_eq!((outcome.code, warns), (Some(0), status == "False"), "{outcome:?}");
     }
 }
+
+#[test]
+fn a_forced_hand_over_passes_its_timeline_to_one_job_after_consent() {
+    let setup = with_listing(0, "");
+    {
+        let mut state = setup.cluster.state();
+        let bootstrap = json!({"standby": "west", "objectStorage": archive()["target"]["objectStorage"]});
+        state.store.as_mut().unwrap()["spec"] = json!({"image": "server", "bootstrap": bootstrap});
+        let cut = json!({"handOver": {"timeline": "shard-0-7", "atMs": 0, "isDone": true}});
+        state.objects.insert(0, ("/pods/p/log", 200, cut.to_string().into()));
+    }
+    let line = "hand-over orders --to west --force --timeline shard-0-7";
+    setup.run(&line.replace("--force", "")).assert_fails_naming(2, &["--force"]);
+    setup.run(&line.replace("west", "wset --yes")).assert_fails_naming(8, &["is not the standby wset"]);
+    let plan = setup.run(line);
+    assert!(plan.code != Some(0) && plan.errors.contains("would continue the data of shard-0-7"), "{plan:?}");
+    assert_eq!(setup.writes(), []);
+
+    let mut command = setup.command(&format!("{line} --yes"));
+    let running = std::thread::spawn(move || run(&mut command));
+    until("the Job is deleted", || setup.writes().into_iter().find(|(path, _)| path.starts_with("DELETE ")));
+    setup.cluster.state().store.as_mut().unwrap()["status"]["restored"] = json!({"path": "orders", "standby": "west"});
+    let outcome = running.join().unwrap();
+    assert!(outcome.code == Some(0) && outcome.text().contains("has taken over as west"), "{outcome:?}");
+    let [(_, job), _deletion] = &setup.writes()[..] else { panic!("{:?}", setup.writes()) };
+    for words in [r#""--force","s3://shop/orders""#, "--to=west", "--timeline=shard-0-7"] {
+        assert!(job.to_string().contains(words), "{words}: {job}");
+    }
+}
