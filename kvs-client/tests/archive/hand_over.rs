@@ -1,5 +1,6 @@
 //! Hands stores over to standbys, with a fault at each step.
 
+mod buckets;
 mod model;
 
 use std::fs;
@@ -17,6 +18,7 @@ use kvs_testing::{Running, try_http_get};
 use super::{Scene, content, progress, ready, spawn};
 use crate::support::s3::S3;
 use crate::support::shards::Shards;
+use crate::support::terminal::Terminal;
 use crate::support::{Server, free_address, until};
 
 /// A running `kvs-server restore --standby`.
@@ -280,6 +282,34 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
 }
 
 #[test]
+fn on_a_terminal_a_hand_over_shows_its_plan_and_needs_a_yes() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    east.succeed("redis MSET a 1 b 2");
+    let _archiver = archive(&scene, &east);
+    let standby = Standby::start(&scene, "west", "west");
+    let start = |flags: &str| Terminal::start(&mut east.client(format!("hand-over {flags}").split(' ')));
+    let answer = |keys: &str| {
+        let mut terminal = start("--to west");
+        terminal.wait_for("stops serving its 2 keys for good", 1);
+        terminal.wait_for("Hand over? [y/N]", 1);
+        terminal.press(keys);
+        terminal
+    };
+    for refusal in ["n\n", "\n", "\u{4}"] {
+        let mut terminal = answer(refusal);
+        terminal.wait_for("nothing was changed", 1);
+        assert!(!terminal.wait().success());
+        east.succeed("set a again");
+    }
+    assert_eq!(start("--to wset --yes --wait 300ms").wait().code(), Some(6), "--yes skips only the question");
+    assert!(answer("y\n").wait().success());
+    standby.finishes();
+    is_sealed(&east);
+    assert!(start("--to west").wait().success(), "a repetition does not ask");
+}
+
+#[test]
 fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
     let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
     let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");
@@ -364,13 +394,13 @@ fn the_directory_of_a_standby_outlasts_its_archive_and_starts_no_empty_store() {
     scene.member("rescued").run(["get", "order"]).assert_prints("kept\n");
 }
 
-#[test]
-fn a_sealed_store_ends_waits_closes_connections_and_is_not_ready() {
+/// Seals a store, and checks that it ends waits and closes connections. Returns its response to `/readyz`.
+fn seal_with_clients(more_flags: &[&str]) -> (u16, String) {
     let scene = Scene::new(None);
     let peer = free_address().to_string();
     let admin = free_address();
     let flags = ["--replication-members", &peer, "--replication-self", &peer, "--admin-addr", &admin.to_string()];
-    let server = ready(Server::start_with(&scene.path("east"), &flags));
+    let server = ready(Server::start_with(&scene.path("east"), &[&flags, more_flags].concat()));
     let mut worker = Client::connect(server.addr);
     let mut idle = Client::connect(server.addr);
     let waiting = thread::spawn(move || worker.try_ask(&["BRPOP", "jobs", "0"]));
@@ -379,7 +409,19 @@ fn a_sealed_store_ends_waits_closes_connections_and_is_not_ready() {
     seal(&server, "west");
     assert!(waiting.join().unwrap().is_none_or(|reply| is_error(&reply, "READONLY ")));
     until("the connection is closed", || idle.try_ask(&["PING"]).is_none().then_some(()));
-    assert_eq!(try_http_get(admin, "/readyz").unwrap().1, "handed over to west\n");
+    let mut reconnected = Client::connect(server.addr);
+    until("a new connection is closed too", || reconnected.try_ask(&["PING"]).is_none().then_some(()));
+    try_http_get(admin, "/readyz").unwrap()
+}
+
+#[test]
+fn a_sealed_store_ends_waits_closes_connections_and_is_not_ready() {
+    assert_eq!(seal_with_clients(&[]), (503, "handed over to west\n".to_owned()));
+}
+
+#[test]
+fn clients_leave_a_sealed_kvsstore_although_its_pod_stays_ready() {
+    assert_eq!(seal_with_clients(&["--store", "east/orders"]).0, 200);
 }
 
 fn force_and_return(scene: &Scene) {
