@@ -281,6 +281,40 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
     assert_eq!(scene.restored("latest"), content(&west));
 }
 
+/// Starts an empty store whose archiver waits for the path, for 72 s after the last upload.
+fn waiting_empty_store(scene: &Scene) -> (Server, Running) {
+    let empty = scene.member("empty");
+    let archiver = scene.start_archiver(empty.addr, "--interval 2s");
+    until("the empty store waits", || progress(empty.addr)?.problem.filter(|it| it.contains("has started empty")));
+    (empty, archiver)
+}
+
+#[test]
+fn an_empty_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
+    let scene = Scene::new(None);
+    let lost = scene.member("lost");
+    lost.succeed("set order kept");
+    drop((archive(&scene, &lost), lost));
+    let (empty, _archiver) = waiting_empty_store(&scene);
+    force(&scene);
+    is_sealed(&empty);
+    scene.member("west").run(["get", "order"]).assert_prints("kept\n");
+}
+
+#[test]
+fn an_empty_store_keeps_serving_if_the_owner_of_the_path_has_run_beside_it() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    drop(archive(&scene, &east));
+    let (staging, _waiting) = waiting_empty_store(&scene);
+    let reports = |words| until(words, || progress(staging.addr)?.problem.filter(|it| it.contains(words)));
+    let _archiver = archive(&scene, &east);
+    reports("another store, which writes");
+    force(&scene);
+    reports("another store, which was handed over");
+    staging.succeed("set still serving");
+}
+
 #[test]
 fn on_a_terminal_a_hand_over_shows_its_plan_and_needs_a_yes() {
     let scene = Scene::new(None);

@@ -6,7 +6,7 @@
 //! * A new timeline begins only if the last one has ended, was replaced by this store, or has been silent.
 //! * After a hand-over, only a restored store gets the path. Any other one would take it from the standby.
 //! * A hand-over also holds for a group that has replaced the timeline's group without cancelling it, and for one
-//!   that was restored from the timeline and is waiting to continue it.
+//!   that waits to follow the timeline, after a restore from it or an empty start.
 
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ pub(super) struct Claim {
     /// The timeline that this archiver wrote until it found another log at its store's address.
     pub(super) left: Option<TimelineId>,
     watch: Option<Watch>,
-    /// A restored group, and the timeline and its last entry after which that group waits to continue.
+    /// A restored or empty group, and the timeline and its last entry after which that group waits to continue.
     heir: Option<(u64, TimelineId, u64)>,
     /// The group at the store's address and its end, if it was handed over.
     pub(super) handed_over: Option<(u64, HandOver)>,
@@ -49,6 +49,8 @@ struct Watch {
     free_at: Instant,
     /// If the waiting store has started empty, and the timeline has had no upload since: the last time of its data.
     former_data_ms: Option<u64>,
+    /// Whether the waiting store was restored from this archive.
+    is_restored: bool,
 }
 
 impl Claim {
@@ -67,7 +69,7 @@ impl Claim {
                  store a path of its own, or restore it from this archive"
             ));
         }
-        let Watch { id, silence, former_data_ms, .. } = self.watch.as_ref()?;
+        let Watch { id, silence, former_data_ms, is_restored, .. } = self.watch.as_ref()?;
         let seconds = silence.as_secs_f64().ceil();
         Some(match former_data_ms.map(Until::LatestBy) {
             Some(point) => format!(
@@ -76,7 +78,7 @@ impl Claim {
                  continues with the new data after {seconds:.0} s without an upload to {id}. If a running store writes \
                  this path, give the new store a path of its own"
             ),
-            None if self.heir.is_some() => format!(
+            None if *is_restored => format!(
                 "the store was restored from this archive, and continues it after {seconds:.0} s without an upload to {id}, \
                  as after the loss of the former store. If that store still runs, the path belongs to another store, so \
                  give this one a path of its own"
@@ -156,10 +158,11 @@ impl Claim {
             let is_rival =
                 resumed.is_none() && matches!(begin.start, Start::Beside | Start::Returned | Start::OlderDisk);
             let former_data_ms = catalogue.end().filter(|_| begin.start == Start::Empty);
-            let new_watch = || Watch { former_data_ms, ..Watch::new(state, last, head, is_rival) };
+            let is_restored = begin.start == Start::Restored && begin.parent.is_some();
+            let new_watch = || Watch { former_data_ms, is_restored, ..Watch::new(state, last, head, is_rival) };
             let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(new_watch);
             if !is_own && Instant::now() < watch.free_at {
-                let is_heir = begin.start == Start::Restored && begin.parent.is_some();
+                let is_heir = is_restored || begin.start == Start::Empty;
                 self.heir = watch.last.filter(|_| is_heir).map(|index| (head.head.group, last.id, index));
                 self.watch = Some(watch);
                 return Ok(None);
@@ -247,6 +250,7 @@ impl Watch {
             silence,
             free_at,
             former_data_ms: None,
+            is_restored: false,
         }
     }
 
