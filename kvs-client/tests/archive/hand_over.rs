@@ -316,6 +316,14 @@ fn an_empty_store_keeps_serving_if_the_owner_of_the_path_has_run_beside_it() {
 }
 
 #[test]
+fn a_mistyped_timeline_is_named_as_the_cause() {
+    let scene = Scene::new(None);
+    drop(archive(&scene, &scene.member("east")));
+    let outcome = scene.run("kvs-client hand-over --to west --force TARGET --timeline shard-0-7");
+    outcome.assert_fails_naming(7, &["has no timeline shard-0-7", "nothing was changed"]);
+}
+
+#[test]
 fn on_a_terminal_a_hand_over_shows_its_plan_and_needs_a_yes() {
     let scene = Scene::new(None);
     let east = scene.member("east");

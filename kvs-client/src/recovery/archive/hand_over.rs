@@ -167,7 +167,11 @@ impl Timelines {
             Ok::<_, String>(&catalogue.timelines[&point.parts[0].timeline])
         };
         let former = catalogue.former_data().and_then(|at| timeline_at(Until::LatestBy(at)).ok());
-        if let Some(data) = flags.timeline.and_then(|id| catalogue.timelines.get(&id)) {
+        if let Some(id) = flags.timeline {
+            let Some(data) = catalogue.timelines.get(&id) else {
+                let advice = "nothing was changed, so repeat the command without --timeline";
+                return Err(refusal(target, &format!("it has no timeline {id}; {advice}")));
+            };
             let gives_data =
                 |it: &&Timeline| it.end.is_some_and(|end| end.to.is_some() && end.former.unwrap_or(it.id) == data.id);
             let ended = catalogue.timelines.values().find(gives_data);
