@@ -352,6 +352,18 @@ fn on_a_terminal_a_hand_over_shows_its_plan_and_needs_a_yes() {
 }
 
 #[test]
+fn the_admin_port_cannot_block_a_standby_that_has_no_operator() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    let _archiver = archive(&scene, &east);
+    let standby = Standby::start(&scene, "west", "west");
+    standby.reaches(0);
+    assert_eq!(try_http_get(standby.admin, "/status?room=no").unwrap().0, 200);
+    east.succeed("hand-over --to west");
+    standby.finishes();
+}
+
+#[test]
 fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
     let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
     let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");

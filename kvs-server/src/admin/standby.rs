@@ -1,5 +1,8 @@
 //! Serves the admin port of a standby, which has only `/status`. With the query `room=no` or `room=yes`, the operator
 //! says whether the cluster would admit the other members.
+//!
+//! Invariant: only the standby of a KvsStore accepts that query. The port has no tokens, and only there does the
+//! operator's next poll correct a false value.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -59,7 +62,9 @@ async fn serve(listener: TcpListener, status: Status, standby: Arc<StandbyStatus
 
 async fn respond(stream: TcpStream, status: Status, standby: Arc<StandbyStatus>) {
     let service = service_fn(|request: Request<Incoming>| {
-        if let Some(room) = request.uri().query().and_then(|query| query.strip_prefix("room=")) {
+        if status.store.is_some()
+            && let Some(room) = request.uri().query().and_then(|query| query.strip_prefix("room="))
+        {
             standby.set_room(room != "no");
         }
         std::future::ready(Ok::<_, Infallible>(match request.uri().path() {

@@ -81,7 +81,8 @@ impl World {
                 self.archiver = Some(archive(&self.scene, &self.server));
             }
             Attempt::NoRoom => {
-                let standby = self.standby("west");
+                let standby = Standby::start(&self.scene, "west", "pod --store west/orders");
+                standby.reaches(0);
                 try_http_get(standby.admin, "/status?room=no").unwrap();
                 self.both_forms_are_refused("west");
             }
