@@ -48,7 +48,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client backups /backups\n  kvs-client backups s3://backups/orders -o json"
     )]
     Backups(BackupsFlags),
-    /// Copy every write of a running store into a directory or into object storage, for `kvs-server restore --until`
+    /// Copy every write of a running store into a directory or into object storage, for `history` and `restore --until`
     #[command(
         after_help = "Examples:\n  kvs-client archive /backups\n  kvs-client archive s3://backups/orders --keep 30d"
     )]
