@@ -259,8 +259,17 @@ async fn drain(cluster: &Cluster, store: &StoreObject, until: Until, limit: Dura
     let mut retry = Retry::new(limit);
     let mut known = None;
     loop {
-        let Ok(status) = server_status(cluster, &pod).await else {
-            return Backlog { fault: reported, ..Backlog::default() }.decide(until, asked_ms);
+        let status = match server_status(cluster, &pod).await {
+            Ok(status) => status,
+            Err(cause) => {
+                // The condition still holds for minutes after the last upload.
+                if archiving.holds && until == Until::BeforeFlush(None) {
+                    print_info(&format!(
+                        "cannot tell whether the archive has the last flush, so check its time: {cause}"
+                    ));
+                }
+                return Backlog { fault: reported, ..Backlog::default() }.decide(until, asked_ms);
+            }
         };
         let archive = status.replication.and_then(|replication| replication.archive).unwrap_or_default();
         let end = archive.range_ms.map(|(_, end)| end);

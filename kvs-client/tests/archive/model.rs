@@ -1,6 +1,9 @@
 //! Makes mistakes in a seeded order. After each, every form of `--until` must give what the client has recorded, or
 //! refuse, and the status must agree. `KVS_SEED` runs one order.
 
+#[cfg(feature = "kubernetes")]
+mod backlog;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
@@ -108,7 +111,8 @@ impl World {
 
     fn serve(&self, directory: &str, [addr, peer]: [SocketAddr; 2]) -> ServerProcess {
         let line = format!(
-            "kvs-server --addr {addr} --data-dir {directory} --replication-members {peer} --replication-self {peer}"
+            "kvs-server --addr {addr} --data-dir {directory} --replication-members {peer} --replication-self {peer} \
+             --admin-addr 127.0.0.1:0"
         );
         let server = ServerProcess::spawn(self.scene.command(&line).env("LD_PRELOAD", self.scene.path("ahead.so")));
         until("the server is ready", || {

@@ -268,8 +268,9 @@ async fn forward(stream: TcpStream, path: &str, state: &Mutex<State>, mut cut: b
         let other = state.other_servers.iter().find(|(pod, _)| path.contains(pod));
         (other.map(|(_, server)| *server).or(state.server), breaks)
     };
+    let port = path.rsplit_once("ports=").unwrap().1.parse().unwrap();
     tokio::select! {
-        () = carry(socket, server, breaks) => {}
+        () = carry(socket, port, server, breaks) => {}
         _ = cut.recv() => {}
     }
 }
@@ -280,8 +281,8 @@ fn choose_protocol(_request: &Request, mut response: Response) -> Result<Respons
     Ok(response)
 }
 
-async fn carry(mut socket: WebSocketStream<TcpStream>, server: Option<SocketAddr>, breaks: Option<&str>) {
-    let port = 4000_u16.to_le_bytes();
+async fn carry(mut socket: WebSocketStream<TcpStream>, port: u16, server: Option<SocketAddr>, breaks: Option<&str>) {
+    let port = port.to_le_bytes();
     for channel in [0, 1] {
         socket.send(Message::binary(vec![channel, port[0], port[1]])).await.unwrap();
     }
