@@ -106,7 +106,7 @@ async fn end_archive(
         }
         (cut.timeline, cut.describe(to), json!(cut))
     };
-    print_info(&loss);
+    print_info(&format!("{loss}; {}", hand_over::IF_IT_RUNS));
     if !flags.yes && !output.confirms("Take over?", &json!({"handOver": plan}))? {
         return Err(Error::Reported(NOT_CONFIRMED));
     }

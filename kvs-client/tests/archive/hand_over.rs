@@ -345,10 +345,35 @@ fn on_a_terminal_a_hand_over_shows_its_plan_and_needs_a_yes() {
         east.succeed("set a again");
     }
     assert_eq!(start("--to wset --yes --wait 300ms").wait().code(), Some(6), "--yes skips only the question");
-    assert!(answer("y\n").wait().success());
+    let mut terminal = answer("y\n");
+    assert!(terminal.wait().success());
+    terminal.wait_for("Ctrl-C no longer stops the hand-over", 1);
+    terminal.wait_for("kvs-server restore --from ARCHIVE --until latest", 1);
     standby.finishes();
     is_sealed(&east);
     assert!(start("--to west").wait().success(), "a repetition does not ask");
+}
+
+#[test]
+fn a_hand_over_says_that_it_waits_for_a_dead_archiver() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    drop(archive(&scene, &east));
+    Terminal::start(&mut east.client(["hand-over", "--to", "west", "--yes"])).wait_for("waiting for the archiver", 1);
+    east.run(["hand-over", "--to", "west", "--wait", "1s"]).assert_fails_naming(6, &["archiver", "raise --wait"]);
+}
+
+#[test]
+fn a_second_standby_with_the_same_name_warns_of_the_first() {
+    let scene = Scene::new(None);
+    let east = scene.member("east");
+    let _archiver = archive(&scene, &east);
+    seal(&east, "west");
+    east.succeed("hand-over --to west");
+    for (directory, warns) in [("west", false), ("wset", true)] {
+        let outcome = scene.run(&format!("kvs-server restore --from TARGET --standby west --data-dir {directory}"));
+        assert_eq!((outcome.code, outcome.errors.contains("has already taken over")), (Some(0), warns), "{outcome:?}");
+    }
 }
 
 #[test]
@@ -489,6 +514,7 @@ fn force_and_return(scene: &Scene) {
     east.kill();
     let plan = scene.run("kvs-client hand-over --to west --force TARGET");
     assert!(plan.code == Some(2) && plan.text().contains("would lose all writes since"), "{}", plan.errors);
+    assert!(plan.errors.contains("if the store still runs, omit --force"), "{}", plan.errors);
     let timeline = plan.errors.split_whitespace().next_back().unwrap();
     let force = format!("kvs-client hand-over --force TARGET --timeline {timeline}");
     let standbys = ["west", "north"].map(|name| (name, Standby::start(scene, name, name)));

@@ -102,7 +102,7 @@ impl Follower<'_> {
             Some(to) if to != self.name => format!("the store was handed over to {to}, which has not archived it yet"),
             // Another timeline may have begun during the download.
             Some(_) if is_new => return Ok(None),
-            Some(_) if !take_over(&Directory::new(self.target, last.id))? => {
+            Some(_) if !self.take_over(&Directory::new(self.target, last.id))? => {
                 "a restore has cancelled the hand-over, and the restored store does not archive yet".to_owned()
             }
             Some(_) => {
@@ -112,6 +112,19 @@ impl Follower<'_> {
             }
         };
         Err(ServerError::Configuration(obstacle))
+    }
+
+    /// Returns `false` if a restore of the sealed store was first.
+    fn take_over(&self, timeline: &Directory) -> Result<bool, ServerError> {
+        // This standby may have crashed after its decision, so an earlier one is only worth a warning.
+        if matches!(timeline.read_outcome(), Ok(Some(Outcome::Taken))) {
+            self.print(
+                "warning: a standby with this name has already taken over; if its data still exists, start only that \
+                 store, because both would accept writes",
+            );
+        }
+        let outcome = timeline.decide(Outcome::Taken).map_err(failed("cannot write", &timeline.outcome().shown()))?;
+        Ok(outcome == Outcome::Taken)
     }
 
     /// A forced hand-over may end before the replica. After a failure, a newer base leads past a damaged object.
@@ -208,10 +221,4 @@ fn records(timeline: &Directory) -> Result<Records, ServerError> {
 fn successor(last: &Timeline, data: &Directory) -> Option<Successor> {
     let end = last.end?;
     end.to.filter(|_| end.former.unwrap_or(last.id) == data.id)
-}
-
-/// Returns `false` if a restore of the sealed store was first.
-fn take_over(timeline: &Directory) -> Result<bool, ServerError> {
-    let outcome = timeline.decide(Outcome::Taken).map_err(failed("cannot write", &timeline.outcome().shown()))?;
-    Ok(outcome == Outcome::Taken)
 }

@@ -8,6 +8,7 @@
 
 mod probe;
 
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -26,7 +27,7 @@ use serde_json::json;
 use super::page;
 use crate::arguments::HandOverFlags;
 use crate::cluster::NOT_CONFIRMED;
-use crate::connection::session::Session;
+use crate::connection::session::{Session, Target};
 use crate::connection::shards::status;
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::output::{Output, print_info};
@@ -38,6 +39,8 @@ const HAS_SHARDS: &str = "a store with shards can't be handed over; nothing was 
 const OUTDATED: &str = "another timeline has begun; nothing was changed, so begin again";
 const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version, or has not reported its \
                           version; start and upgrade all members";
+/// The archive does not show whether its store is lost or only idle.
+pub(crate) const IF_IT_RUNS: &str = "if the store still runs, omit --force and hand it over without a loss";
 
 /// Where a forced hand-over ends an archive.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -68,6 +71,11 @@ pub(crate) async fn planned(
             confirm(session, &page, to, output)?;
         }
         probe::through_store(session, to, limit).await?;
+        if io::stderr().is_terminal() {
+            print_info(
+                "sealing the store; Ctrl-C no longer stops the hand-over, and repeating the command shows its result",
+            );
+        }
         page = seal(session, to).await?;
     }
     let began = Instant::now();
@@ -82,7 +90,8 @@ pub(crate) async fn planned(
             Some(end) => {
                 let text = format!(
                     "handed over to {to}: this store serves no key, and the archive has all its writes. Check that \
-                     {to} starts; if it does not, a restore of latest in place cancels the hand-over"
+                     {to} starts; if it does not, {} to cancel the hand-over",
+                    cancellation(session)
                 );
                 return output.report(&text, &json!({"handOver": end}));
             }
@@ -98,6 +107,15 @@ pub(crate) async fn planned(
         }
         // A member may fail meanwhile.
         page = head(session).await.unwrap_or(page);
+    }
+}
+
+/// The step that lifts the seal.
+fn cancellation(session: &Session) -> &'static str {
+    if matches!(session.target(), Target::Address { .. }) {
+        "stop this store and run `kvs-server restore --from ARCHIVE --until latest --data-dir DIR --replace`"
+    } else {
+        "run `kubectl kvs restore STORE --in-place --until latest`"
     }
 }
 
@@ -139,7 +157,10 @@ pub(crate) fn forced(target: &Path, flags: &HandOverFlags, output: Output) -> Re
     }
     let cut = cut?;
     output.report(&cut.describe(flags.to), &json!({"handOver": cut}))?;
-    let advice = format!("nothing was changed; to accept that loss, add --timeline {}", cut.timeline);
+    let advice = format!(
+        "nothing was changed; {IF_IT_RUNS}; to stop it for good and accept the loss, add --timeline {}",
+        cut.timeline
+    );
     match (cut.is_done, &flags.termination_log) {
         (false, None) => return Err(Error::Usage(advice)),
         // `kubectl kvs` asks its user, and the Job must not count as failed.

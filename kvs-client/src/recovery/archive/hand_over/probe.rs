@@ -21,12 +21,15 @@ use crate::recovery::archive::page;
 const POLL: Duration = Duration::from_millis(250);
 /// How long a standby may take to respond. It lists the archive every 5 s.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(30);
+/// With its default interval, a working archiver passes a probe on within this time.
+const USUAL_ARCHIVER_TIME: Duration = Duration::from_secs(10);
 
 /// Returns when the standby has responded, or when another command has sealed the store.
 pub(super) async fn through_store(session: &mut Session, to: Successor, limit: Duration) -> Result<(), Error> {
     let probe = begin(to);
     let began = Instant::now();
     let mut archived_at = None;
+    let mut has_announced = false;
     let mut page = send(session, probe).await?;
     while page.seal.is_none() {
         let Some(progress) = &page.progress else { return Err(not_archived(session, "it has no archiver")) };
@@ -38,8 +41,14 @@ pub(super) async fn through_store(session: &mut Session, to: Successor, limit: D
                 return Err(Error::NotReady { place: format!("the standby {to}"), causes: cause_of_silence(report) });
             }
         } else if progress.is_halted || archived_at.unwrap_or(began).elapsed() >= limit {
-            let silence = "its archiver does not respond; start it, or upgrade it if it runs 0.6.0";
+            let silence = "its archiver does not respond; start it, upgrade it if it runs 0.6.0, or raise --wait";
             return Err(not_archived(session, progress.problem.as_deref().unwrap_or(silence)));
+        } else if !has_announced && began.elapsed() >= USUAL_ARCHIVER_TIME && io::stderr().is_terminal() {
+            has_announced = true;
+            let seconds = limit.as_secs();
+            print_info(&format!(
+                "waiting for the archiver, up to {seconds} s; check that it runs. Nothing has changed yet"
+            ));
         }
         tokio::time::sleep(POLL).await;
         match send(session, probe).await {
