@@ -21,7 +21,7 @@ use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::output::{Output, print_info};
-use crate::recovery::archive::entries_after;
+use crate::recovery::archive::{entries_after, group_of};
 use crate::recovery::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
 
@@ -56,6 +56,11 @@ pub(crate) async fn run(
             let point = Resolved::find(&target, until, Some(selection.database), wanted, &zone)?;
             if restore.archive().await.is_none() {
                 print_info("the store reports no archive, so this one may belong to another store; check the address");
+            } else if group_of(&mut restore.session).await.is_ok_and(|group| !point.groups.contains(&group)) {
+                print_info(&format!(
+                    "the store does not write the archive in {target}, which may belong to another store; check --from. \
+                     Only the store's own archive can undo this restore"
+                ));
             }
             flushes = point.flush_lines(&zone);
             source.extend(point.server_flags().into_iter().map(OsString::from));
@@ -76,7 +81,7 @@ async fn wait_for_archive(restore: &mut KeyRestore<'_>, until: Until) -> Result<
     let asked_ms = time::now();
     let mut retry = Retry::new(CHANGES_WAIT);
     let mut can_wait = true;
-    while let Some(archive) = restore.archive().await {
+    while let Some(archive) = restore.archive().await.filter(|archive| archive.handed_over.is_none()) {
         match backlog(restore, archive, can_wait).await.decide(until, asked_ms) {
             Decision::Current => break,
             Decision::Wait => {

@@ -118,6 +118,45 @@ fn an_earlier_flush_does_not_stand_in_for_one_that_the_archiver_has_missed() {
 }
 
 #[test]
+fn the_plan_of_before_flush_names_the_flush_before_it() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let flush = |key| [&format!("set {key} value"), "redis FLUSHDB"].map(|line| server.succeed(line));
+    flush("cart");
+    // Flushes within 10 s count as one.
+    std::thread::sleep(std::time::Duration::from_millis(10_100));
+    flush("other");
+    let said = scene.restore_keys(&server, "--from TARGET --until before-flush --key cart --yes", 1, "earlier flush: ");
+    let point = said.split(' ').find(|word| word.starts_with("before-flush@")).unwrap();
+    scene.restore_keys(&server, &format!("--from TARGET --until {point} --key cart --yes"), 0, "restored 1 key");
+}
+
+#[test]
+fn a_restore_warns_of_the_archive_of_another_store() {
+    let scenes = [Scene::new(None), Scene::new(None)];
+    let servers = scenes.each_ref().map(|scene| scene.member("data"));
+    let _archivers = [0, 1].map(|number| scenes[number].archive(&servers[number], "1d"));
+    servers[0].succeed("set cart value");
+    for (server, warns) in servers.iter().zip([false, true]) {
+        until("the store reports its archive", || progress(server.addr)?.range_ms);
+        let said = scenes[0].restore_keys(server, "--from TARGET --until latest --key cart --replace", 1, "keys: ");
+        assert_eq!(said.contains("may belong to another store"), warns, "{said}");
+    }
+}
+
+#[test]
+fn a_restore_into_a_sealed_store_does_not_blame_the_archiver() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    super::hand_over::seal(&server, "west");
+    server.succeed("hand-over --to west");
+    let said = scene.restore_keys(&server, "--from TARGET --until latest --db 0", 7, "handed over to west");
+    assert!(!said.contains("archiver"), "{said}");
+}
+
+#[test]
 fn keys_return_to_their_shards() {
     let scene = Scene::new(None);
     let live = Shards::new(2).start_all(scene.here.path(), "live-");

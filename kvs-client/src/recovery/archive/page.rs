@@ -70,12 +70,17 @@ pub(super) async fn fetch(
 
 /// Describes the entries after `index`. Those that one page does not show may have any change.
 pub(crate) async fn entries_after(session: &mut Session, index: u64) -> Result<Unarchived, Error> {
-    let group = fetch(session, LogRequest::default(), |_| ()).await?.head.group;
+    let group = group_of(session).await?;
     let page =
         fetch(session, LogRequest { after: Some(EntryName { group, index }), ..LogRequest::default() }, |_| ()).await?;
     let has_more = index + page.entries < page.head.index;
     let has_flush = has_more || page.marks.iter().any(|mark| matches!(mark.event, Event::Flush(_)));
     Ok(Unarchived { has_changes: has_more || page.has_changes, has_flush, will_be_lost: false })
+}
+
+/// The Raft group of a member.
+pub(crate) async fn group_of(session: &mut Session) -> Result<u64, Error> {
+    Ok(fetch(session, LogRequest::default(), |_| ()).await?.head.group)
 }
 
 fn explain(error: Error) -> Error {

@@ -104,6 +104,12 @@ pub(crate) struct Resolved {
     /// The flushes of the wanted keys after the point.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     later_flushes: Vec<ListedFlush>,
+    /// For `before-flush`, the last flush of the wanted keys before the point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    earlier_flush: Option<ListedFlush>,
+    /// The Raft groups that have written the archive. The Job of `kubectl kvs` does not pass them on.
+    #[serde(skip)]
+    pub(crate) groups: Vec<u64>,
     /// The shards that have a part; empty for a store without shards.
     pub(crate) shards: Vec<u32>,
     /// The size of the largest base.
@@ -178,11 +184,15 @@ impl Resolved {
         wanted: Wanted<'_>,
         zone: &Zone,
     ) -> Result<Self, Error> {
-        let own = read(target)?.of_store(wanted).map_err(|cause| (Refusal::BackupAmbiguous, cause));
-        let point =
-            own.and_then(|catalogue| catalogue.resolve_for(database, until, zone)).map_err(|(refusal, cause)| {
-                Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
-            })?;
+        let refused = |(refusal, cause): (Refusal, String)| {
+            Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
+        };
+        let catalogue = read(target)?.of_store(wanted).map_err(|cause| refused((Refusal::BackupAmbiguous, cause)))?;
+        let point = catalogue.resolve_for(database, until, zone).map_err(refused)?;
+        let is_wanted =
+            |it: &Flushed| it.flush.database.zip(database).is_none_or(|(flushed, wanted)| flushed == wanted);
+        let earlier = catalogue.flushes().into_iter().filter(|it| it.at < point.at && is_wanted(it));
+        let earlier_flush = point.flush.and(earlier.max_by_key(|it| it.at)).map(ListedFlush::of);
         let bytes = point.parts.iter().map(|part| part.bases[0].bytes).max().unwrap_or(0);
         let store = point.parts.first().and_then(|part| part.bases[0].store.clone());
         Ok(Self {
@@ -190,6 +200,8 @@ impl Resolved {
             at_ms: point.at,
             flush: point.flush,
             later_flushes: point.later_flushes.iter().copied().map(ListedFlush::of).collect(),
+            earlier_flush,
+            groups: catalogue.timelines.keys().map(|id| id.group).collect(),
             shards: point.shards(),
             bytes,
             store,
@@ -202,12 +214,16 @@ impl Resolved {
         owner.chain([format!("--until={}", self.until)]).collect()
     }
 
-    /// The lines of a plan that name the flushes after the point.
+    /// The lines of a plan that name the flushes after the point, and the one that `before-flush` has not chosen.
     pub(crate) fn flush_lines(&self, zone: &Zone) -> Vec<String> {
         let named = self.later_flushes.iter().take(MAX_PLANNED_FLUSHES);
         let mut lines = Vec::from_iter(named.map(|it| format!("flush: {}", it.text(zone, !self.shards.is_empty()))));
         if let more @ 1.. = self.later_flushes.len() - lines.len() {
             lines.push(format!("flush: {more} more, which `backups` lists"));
+        }
+        if let Some(ListedFlush { at_ms, flush, .. }) = self.earlier_flush {
+            let time = zone.exact(at_ms);
+            lines.push(format!("earlier flush: {}; --until before-flush@{time} restores those", describe(flush)));
         }
         lines
     }
