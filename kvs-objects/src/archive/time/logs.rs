@@ -13,6 +13,8 @@ const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
 /// Removes the brackets, quotes and punctuation that are copied with a time.
 pub(super) fn without_punctuation(text: &str) -> &str {
+    // Celery's bracket also has the level and the process.
+    let text = text.strip_prefix('[').and_then(|inner| inner.split_once(": ")).map_or(text, |(time, _)| time);
     text.trim_start_matches(['[', '"']).trim_end_matches([']', '"', ':', ',', ';', '.'])
 }
 
