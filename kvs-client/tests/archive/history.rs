@@ -277,6 +277,8 @@ fn the_history_of_a_prefix_has_the_time_that_undoes_a_mistake() {
         ("crat:1", "is 'cart:1'"),
         ("--prefix crat:", "is 'cart:'"),
         ("unrelated", "7 changes of other keys"),
+        ("cart:1 --until 2020-01-01", "the archive begins after --until"),
+        ("cart:1 --since 2999-01-01 --until 2999-01-02", "check that the archiver runs"),
     ] {
         assert!(text(flags).contains(words), "{}", text(flags));
     }
@@ -304,4 +306,13 @@ fn a_mistake_amid_steady_writes_begins_a_line() {
         assert!(lines.len() <= 20 && lines.iter().any(is_just_before), "{batch} each {pause_ms} ms: {lines:?}");
         assert_eq!(counts(&lines).iter().sum::<u64>(), total);
     }
+}
+
+#[test]
+fn no_time_is_offered_to_undo_an_expiry() {
+    let mut bursts = Bursts::default();
+    bursts.add(0, b"key", Line { at_ms: 10, event: Event::Written(state("string", 1)) });
+    bursts.add(0, b"key", Line { at_ms: 20, event: Event::Expired });
+    let offered = bursts.finish(8).into_iter().filter(|line| line.event == Event::Before);
+    assert_eq!(Vec::from_iter(offered.map(|line| line.at_ms)), [9]);
 }

@@ -191,12 +191,17 @@ fn across_shards(mut bursts: Vec<(u32, Timed)>) -> impl Iterator<Item = Line> {
     joined.into_iter().map(|(_, Timed { at_ms, burst, .. })| Line { at_ms, event: Event::Keys(burst) })
 }
 
-/// Puts a line `before` above each line that can be a mistake.
+/// Puts a line `before` above each line that can be a mistake. An expiry gets none, because a restore omits expired
+/// keys: the mistake is the write that has set it.
 fn with_times_before(lines: Vec<Line>) -> Vec<Line> {
     let mut all = Vec::new();
     let mut named = None;
     for line in lines {
-        if matches!(line.event, Event::Keys(_) | Event::Flush) && named.replace(line.at_ms) != Some(line.at_ms) {
+        let can_be_undone = match &line.event {
+            Event::Keys(burst) => burst.change != <&str>::from(&Event::Expired),
+            event => *event == Event::Flush,
+        };
+        if can_be_undone && named.replace(line.at_ms) != Some(line.at_ms) {
             all.push(Line { at_ms: line.at_ms.saturating_sub(1), event: Event::Before });
         }
         all.push(line);

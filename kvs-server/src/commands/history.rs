@@ -6,6 +6,7 @@
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use clap::Parser;
@@ -151,7 +152,8 @@ impl History {
                     hints.add(database, key);
                 }
             })?;
-            lines.insert(0, Line { at_ms: *times.start(), event: Event::None { hint: hints.text() } });
+            let hint = outside_of_archive(&lines, &times).map_or_else(|| hints.text(), str::to_owned);
+            lines.insert(0, Line { at_ms: *times.start(), event: Event::None { hint } });
         }
         Ok(lines)
     }
@@ -175,5 +177,18 @@ impl History {
             KeyChange::Expired => Event::Expired,
             KeyChange::Evicted => Event::Evicted,
         }
+    }
+}
+
+/// Explains a history without changes, if the archive has none of the wanted times.
+fn outside_of_archive(lines: &[Line], times: &RangeInclusive<u64>) -> Option<&'static str> {
+    if lines.is_empty() {
+        None
+    } else if lines.iter().all(|line| line.event == Event::End && line.at_ms < *times.start()) {
+        Some("the archive ends before this time; unless the store has been idle since, check that the archiver runs")
+    } else if lines.iter().all(|line| matches!(line.event, Event::Begin { .. }) && line.at_ms > *times.end()) {
+        Some("the archive begins after --until; name a later time")
+    } else {
+        None
     }
 }
