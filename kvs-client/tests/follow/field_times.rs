@@ -92,6 +92,17 @@ fn fields_that_expire_do_not_fail_a_move_beside_another_application() {
 }
 
 #[test]
+#[ignore = "needs Valkey"]
+fn a_renewed_lease_fails_a_move_although_other_fields_expire() {
+    let (server, directory) = server();
+    let valkey = Redis::start_valkey(directory.path(), &[]);
+    run_commands(valkey.addr, "HSET app/leases worker 1");
+    let follower = Follower::start(&server, valkey.addr, &["--prefix", "app/", "--quiet-time", "4s"]);
+    let work = |round| format!("HEXPIRE app/leases 60 FIELDS 1 worker\nHSETEX other PX 1 FIELDS 1 {round} 1");
+    beside(valkey.addr, work, || follower.assert_ends(1, "still receives writes"));
+}
+
+#[test]
 #[ignore = "needs Redis"]
 fn an_older_redis_gets_no_field_without_its_time_unless_that_is_accepted() {
     let (redis, server, _directory) = servers(&[]);

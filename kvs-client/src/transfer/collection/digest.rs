@@ -19,8 +19,6 @@ use crate::error::Error;
 pub(crate) const KEY_STEPS: u64 = 100;
 /// A longer time to live counts as a century, in milliseconds.
 const MAX_TTL_MS: u64 = 100 * 365 * 86_400_000;
-/// Expiry times that differ by less count as equal, because each side is read at another moment.
-const TOLERANCE: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(crate) struct Digest {
@@ -41,50 +39,50 @@ impl Digest {
         Self { kind: kind.into(), content, expires, field_times: HashMap::new(), ends: expires }
     }
 
+    pub(crate) fn is_hash(&self) -> bool {
+        self.kind == Kind::Hash.name()
+    }
+
     /// Takes out the fields that are about to expire, and have no time on the other side. They may have gone there.
-    fn drop_expiring_fields(&mut self, other: &Self) {
-        let is_excused = |term: &u64, at: &mut Instant| is_soon(*at) && !other.field_times.contains_key(term);
+    fn drop_expiring_fields(&mut self, other: &Self, soon: Instant) {
+        let is_excused = |term: &u64, at: &mut Instant| *at < soon && !other.field_times.contains_key(term);
         for (term, _) in self.field_times.extract_if(is_excused) {
             self.content = self.content.wrapping_sub(term);
         }
     }
 
-    fn has_times_of(&self, other: &Self) -> bool {
+    fn has_times_of(&self, other: &Self, tolerance: Duration) -> bool {
+        let is_close = |one: Option<Instant>, other: Option<Instant>| match (one, other) {
+            (Some(one), Some(other)) => one.max(other) - one.min(other) < tolerance,
+            _ => one == other,
+        };
         is_close(self.expires, other.expires)
             && self.field_times.len() == other.field_times.len()
             && self.field_times.iter().all(|(term, at)| is_close(Some(*at), other.field_times.get(term).copied()))
     }
 }
 
-/// How a key of Redis differs from that of the store; `None` if it is equal, apart from what is about to expire.
-pub(crate) fn difference(theirs: Option<Digest>, ours: Option<Digest>) -> Option<&'static str> {
+/// How a key of Redis differs from that of the store; `None` if it is equal. Each side is read at another moment, so
+/// times may differ by the tolerance, and a key or a field that expires within it may be missing.
+pub(crate) fn difference(theirs: Option<Digest>, ours: Option<Digest>, tolerance: Duration) -> Option<&'static str> {
+    let soon = Instant::now() + tolerance;
+    let lasts = |digest: &Digest| digest.ends.is_none_or(|at| at >= soon);
     let (mut theirs, mut ours) = match (theirs, ours) {
         (Some(theirs), Some(ours)) => (theirs, ours),
-        (Some(only), None) if !only.ends.is_some_and(is_soon) => return Some("only in Redis"),
-        (None, Some(only)) if !only.ends.is_some_and(is_soon) => return Some("only in the store"),
+        (Some(only), None) if lasts(&only) => return Some("only in Redis"),
+        (None, Some(only)) if lasts(&only) => return Some("only in the store"),
         _ => return None,
     };
-    theirs.drop_expiring_fields(&ours);
-    ours.drop_expiring_fields(&theirs);
+    theirs.drop_expiring_fields(&ours, soon);
+    ours.drop_expiring_fields(&theirs, soon);
     if theirs.kind != ours.kind {
         Some("another type")
     } else if theirs.content != ours.content {
         Some("another value")
-    } else if !theirs.has_times_of(&ours) {
+    } else if !theirs.has_times_of(&ours, tolerance) {
         Some("another expiry")
     } else {
         None
-    }
-}
-
-fn is_soon(time: Instant) -> bool {
-    time < Instant::now() + TOLERANCE
-}
-
-fn is_close(one: Option<Instant>, other: Option<Instant>) -> bool {
-    match (one, other) {
-        (Some(one), Some(other)) => one.max(other) - one.min(other) < TOLERANCE,
-        _ => one == other,
     }
 }
 

@@ -10,7 +10,7 @@ use crate::connection::redis::Reply;
 
 /// The latest time that Redis and a store accept for a field. Valkey accepts later ones.
 const MAX_TIME_MS: u64 = (1 << 46) - 1;
-/// The longest time to live that is copied as it is: 1,100 years.
+/// The longest time to live that Redis gets: 1,100 years.
 const MAX_LEFT_MS: u64 = MAX_TIME_MS / 2;
 /// The size of the command that gives one field its time, without the key and the field, in bytes.
 pub(super) const COMMAND_BYTES: usize = 128;
@@ -26,7 +26,7 @@ pub(super) fn set_expiry(element: &mut Element, expiry: Expiry) {
     element.truncate(2);
     match expiry {
         Expiry::At(time) => element.push(time.min(MAX_TIME_MS).to_string().into_bytes()),
-        Expiry::After(left) => element.push(format!("+{}", left.min(MAX_LEFT_MS)).into_bytes()),
+        Expiry::After(left) => element.push(format!("+{left}").into_bytes()),
         _ => {}
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn expire_fields(key: &[u8], elements: &[Element]) -> impl Iterator<I
     elements.chunk_by(|one, next| one.get(2) == next.get(2)).filter_map(move |run| {
         let (name, time) = match expiry_of(&run[0]) {
             Expiry::At(time) => ("HPEXPIREAT", time),
-            Expiry::After(left) => ("HPEXPIRE", left),
+            Expiry::After(left) => ("HPEXPIRE", left.min(MAX_LEFT_MS)),
             _ => return None,
         };
         Some(with_fields(&[name.as_bytes(), key, time.to_string().as_bytes()], run))

@@ -102,6 +102,10 @@ impl Writer {
         parts: &[(u32, &Part)],
         written: &mut usize,
     ) -> Result<(), Error> {
+        if parts.iter().any(|(_, part)| any_expires(part.kind, &part.elements)) && !endpoint.has_field_times().await? {
+            let cause = "the data has fields that expire, which the store can't keep yet";
+            return Err(Error::Data(format!("{cause}; upgrade and start all its members")));
+        }
         while let Some(&(database, first)) = parts.get(*written) {
             let mut bytes = 0;
             let small = parts[*written..].iter().take(PIPELINE_KEYS).take_while(|(other, part)| {

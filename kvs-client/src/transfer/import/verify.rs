@@ -2,6 +2,8 @@
 //!
 //! Invariant: it changes neither side.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::losses;
@@ -16,6 +18,8 @@ use crate::output::{self, Output};
 use crate::transfer::collection::{Digest, KEY_STEPS, StoreEndpoint, difference, digests, for_each_key};
 use crate::transfer::progress::Progress;
 
+/// Expiry times that differ by less count as equal.
+const TOLERANCE: Duration = Duration::from_secs(5);
 /// The number of keys in a page of the store.
 const PAGE_KEYS: u64 = 1000;
 /// The steps of progress for a key in the scan of the store, which reads no values.
@@ -35,7 +39,7 @@ pub(super) async fn run(
     let steps = source.total.map(|keys| keys * (KEY_STEPS + SCAN_STEPS));
     let (mut progress, mut differences) = (Progress::new("compared", 0, steps), 0);
     let mut compare = |database: u8, key: &[u8], theirs: Option<Digest>, ours: Option<Digest>| {
-        let Some(difference) = difference(theirs, ours) else { return Ok(()) };
+        let Some(difference) = difference(theirs, ours, TOLERANCE) else { return Ok(()) };
         differences += 1;
         let mut object = output::about(key, "difference", difference);
         object["db"] = json!(database);

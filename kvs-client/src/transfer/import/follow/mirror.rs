@@ -1,5 +1,7 @@
 //! `Mirror`: makes keys of the store equal to those of Redis, by copying or removing them.
 
+use std::time::Duration;
+
 use kvs_protocol::Expected;
 
 use super::super::queue;
@@ -59,13 +61,16 @@ impl Mirror<'_> {
         Ok(written)
     }
 
-    /// Whether the copies of these keys are current, apart from the keys and fields that expire about now.
+    /// Whether Redis has only hashes among these keys, and the copies lack no change but the expiry of keys and fields.
     pub(super) async fn differ_only_by_expiry(&mut self, keys: &[Vec<u8>]) -> Result<bool, Error> {
+        let margin = Duration::from_millis(EXPIRY_MARGIN_MS.unsigned_abs());
         for (from, to) in self.source.known_routes().await? {
             for keys in keys.chunks(PAGE_KEYS) {
                 let theirs = digests(&mut self.source.redis, from, keys, drop).await?;
                 let ours = digests(&mut self.store, to.into(), keys, drop).await?;
-                if theirs.into_iter().zip(ours).any(|(theirs, ours)| difference(theirs, ours).is_some()) {
+                if theirs.iter().flatten().any(|digest| !digest.is_hash())
+                    || theirs.into_iter().zip(ours).any(|(theirs, ours)| difference(theirs, ours, margin).is_some())
+                {
                     return Ok(false);
                 }
             }
@@ -123,7 +128,7 @@ impl Mirror<'_> {
         if self.differ_only_by_expiry(&missing).await? {
             return Ok(None);
         }
-        // A key that no store can hold is still missing after a copy.
+        // A key that has expired, or that no store can hold, is still missing after a copy.
         self.copy(route, &missing).await?;
         self.find_lasting(to, &missing).await
     }
