@@ -66,7 +66,7 @@ fn help_describes_commands_of_redis_with_their_arguments() {
     let (server, _data_dir) = server();
     for (topic, start) in [
         ("hset", "HSET key field value [field value ...]\n    Sets fields"),
-        ("SET", "SET key value [NX|XX] [GET] [EX seconds|PX ms|"),
+        ("SET", "SET key value [NX|XX|IFEQ old|IFNE old] [GET] [EX seconds|PX ms|"),
         ("client unblock", "CLIENT UNBLOCK id [TIMEOUT|ERROR]\n"),
         ("@hash", "HDEL key field [field ...]\n"),
         ("set", "Store a value under a key"),

@@ -190,7 +190,7 @@ fn each_unsupported_command_is_logged_once_with_its_library() {
     let mut client = Client::connect(server.addr);
     client.ask(&["CLIENT", "SETINFO", "LIB-NAME", "some-library"]);
     for _ in 0..3 {
-        assert!(is_error(&client.ask(&["HTTL", "secret-key"]), "ERR unknown command 'HTTL'"));
+        assert!(is_error(&client.ask(&["SWAPDB", "secret-key"]), "ERR unknown command 'SWAPDB'"));
         assert!(is_error(&client.ask(&["CONFIG", "SET", "save", "secret-key"]), "ERR unknown subcommand 'SET'"));
         client.ask(&["MULTI"]);
         assert!(error(&client.ask(&["DBSIZE"])).is_some_and(|text| text.contains("without MULTI")));
@@ -199,7 +199,7 @@ fn each_unsupported_command_is_logged_once_with_its_library() {
         client.ask(&["CONFIG", "NONSENSE"]);
     }
     let log = server.stop();
-    for command in ["httl", "config set", "dbsize in multi"] {
+    for command in ["swapdb", "config set", "dbsize in multi"] {
         let line = format!(r#""command":"{command}","library":"some-library""#);
         assert_eq!(log.matches(&line).count(), 1, "{log}");
     }
