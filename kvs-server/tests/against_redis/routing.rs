@@ -8,7 +8,7 @@ use super::generator::{Generator, Subject};
 use crate::support::Process;
 
 #[test]
-#[ignore = "needs Redis"]
+#[ignore = "needs Redis and Valkey"]
 fn slots_and_the_keys_of_commands_are_those_of_redis() {
     let here = tempdir().unwrap();
     let bus = kvs_testing::free_address().port().to_string();
@@ -24,10 +24,16 @@ fn slots_and_the_keys_of_commands_are_those_of_redis() {
         let [redis, ours] = ask(&command);
         assert!(redis == ours && ours.number().is_some(), "{command}: {redis} in Redis, {ours} here");
     }
-    // Debian's Redis is older than `WAITAOF`, which has no keys.
-    for name in kvs_commands::rows().map(|row| row.name).filter(|name| !name.starts_with("sort") && *name != "waitaof")
-    {
-        let [redis, ours] = ask(&Command::of("COMMAND INFO").and(name)).map(|mut reply| reply.items.remove(0).items);
+    // Valkey answers for the commands that are newer than Debian's Redis. Neither has `DELEX`.
+    let there = tempdir().unwrap();
+    let valkey = Redis::start_valkey(there.path(), &[]);
+    let mut newer = Connection::open(valkey.addr);
+    for name in kvs_commands::rows().map(|row| row.name).filter(|name| !name.starts_with("sort") && *name != "delex") {
+        let command = Command::of("COMMAND INFO").and(name);
+        let [mut redis, ours] = ask(&command).map(|mut reply| reply.items.remove(0).items);
+        if redis.is_empty() {
+            redis = newer.ask(&command).items.remove(0).items;
+        }
         let is_movable =
             |fields: &[super::connection::Frame]| fields[2].items.iter().any(|flag| flag.head == b"+movablekeys");
         assert!(redis[3..6] == ours[3..6] && is_movable(&redis) == is_movable(&ours) && ours.len() == 10, "{name}");
