@@ -25,6 +25,7 @@ mod list;
 mod names;
 mod opened;
 mod order;
+pub(crate) mod ownership;
 mod pages;
 mod records;
 mod retire;

@@ -18,9 +18,9 @@ pub(crate) use elements::{collection_line, write_collection};
 
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
+use crate::interface::scan::{Entry, Scan};
 use crate::kvs::record;
-use crate::scan::{Entry, Scan};
 use fields::{begin_line, end_line};
 
 /// The output buffer is flushed once it holds this many bytes.
@@ -139,7 +139,7 @@ mod tests {
             ]
         );
         let entry = Entry { key: b"k".to_vec(), value: None, expires_at: None };
-        let in_database = Entry { key: crate::database::stored_key(12, b"k").into(), ..entry.clone() };
+        let in_database = Entry { key: crate::interface::database::stored_key(12, b"k").into(), ..entry.clone() };
         assert_eq!(line_of(&in_database), b"{\"db\":12,\"key\":\"k\"}\n");
         assert_eq!(line_of(&entry), b"{\"key\":\"k\"}\n");
         assert_eq!(line_of(&Entry { expires_at: Some(7), ..entry }), b"{\"key\":\"k\",\"expiresAtMs\":7}\n");

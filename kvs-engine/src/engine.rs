@@ -15,19 +15,19 @@ use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::backup_summary::Backup;
-use crate::completion::Completion;
-use crate::database::DatabaseStats;
-use crate::draft::Draft;
 use crate::error::{Error, Result};
-use crate::feed::Feed;
-use crate::kind::Kind;
-use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
-use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
-use crate::program::Program;
-use crate::round::Work;
-use crate::scan::{Entry, Page, Scan, TypedPage};
-use crate::stats::Stats;
+use crate::execution::draft::Draft;
+use crate::execution::feed::Feed;
+use crate::execution::program::Program;
+use crate::execution::round::Work;
+use crate::interface::backup_summary::Backup;
+use crate::interface::completion::Completion;
+use crate::interface::database::DatabaseStats;
+use crate::interface::kind::Kind;
+use crate::interface::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
+use crate::interface::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
+use crate::interface::scan::{Entry, Page, Scan, TypedPage};
+use crate::interface::stats::Stats;
 use crate::storage::Storage;
 
 /// Brings some records from the disk into memory. It takes no lock.
@@ -376,8 +376,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Applies all mutations in order. They are durable when this returns; after a crash, either all of them have taken
     /// effect or none.
     ///
-    /// The limits are [`MAX_BATCH_OPERATIONS`](crate::limits::MAX_BATCH_OPERATIONS) mutations, and
-    /// [`MAX_BATCH_BYTES`](crate::limits::MAX_BATCH_BYTES) bytes of keys and values.
+    /// The limits are [`MAX_BATCH_OPERATIONS`](crate::interface::limits::MAX_BATCH_OPERATIONS) mutations, and
+    /// [`MAX_BATCH_BYTES`](crate::interface::limits::MAX_BATCH_BYTES) bytes of keys and values.
     ///
     /// ```
     /// use kvs_engine::{KvStore, KvsEngine, Mutation};
@@ -423,7 +423,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Whether a write of these keys should wait, because the [cache](crate::cache) grows faster than it is evicted.
+    /// Whether a write of these keys should wait, because the [cache](crate::execution::cache) grows faster than it is evicted.
     #[doc(hidden)]
     fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
         let _ = keys;
@@ -467,7 +467,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     }
 
     /// Like [`scan`](Self::scan), but always lists collections, without a value, and also returns the type of each
-    /// entry. With a [database](crate::database), the prefix and the entries have the keys as its clients see them.
+    /// entry. With a [database](crate::interface::database), the prefix and the entries have the keys as its clients see them.
     ///
     /// # Errors
     /// As [`scan`](Self::scan).
@@ -476,7 +476,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Ok(TypedPage::of_strings(self.scan(&scan.within(database))?).of_database(database))
     }
 
-    /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if
+    /// Up to `max` keys of the [trash](crate::interface::database::TRASH), from this process alone. The result is empty only if
     /// the trash is, and that case is cheap.
     ///
     /// # Errors
@@ -508,7 +508,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Like [`count`](Self::count), for the keys of one [database](crate::database).
+    /// Like [`count`](Self::count), for the keys of one [database](crate::interface::database).
     ///
     /// # Errors
     /// As [`scan`](Self::scan).
@@ -524,7 +524,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         }
     }
 
-    /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting
+    /// The statistics of each [database](crate::interface::database) that has keys, from this process alone and without waiting
     /// for an fsync or a leader. `None` if the engine would have to read all keys.
     #[doc(hidden)]
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {

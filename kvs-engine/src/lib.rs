@@ -25,21 +25,26 @@
 //! | check every byte | [`KvStore::verify`]; for a closed directory, [`verify::verify`] |
 //! | repair a damaged directory | [`repair::plan`] |
 //! | export it as lines of JSON | [`dump::write_lines`] |
+//!
+//! # Layers
+//!
+//! Each layer imports only those below it. `error.rs` is below all.
+//!
+//! | layer | contents |
+//! |---|---|
+//! | `dump`, `repair` | tools that read a whole store |
+//! | `kvs`, `sled`, `memory.rs` | the engines |
+//! | `engine`, `log` | the trait of the engines; the write-ahead log |
+//! | `options.rs` | the options of a store |
+//! | `collection` | hashes, sets, lists, sorted sets and streams |
+//! | `execution` | drafts, programs, rounds and the feed |
+//! | `pages` | the stored form of collections |
+//! | `interface` | requests, results, limits, databases and statistics |
+//! | `storage` | files and directories |
+//! | `system` | locks, threads, clocks, and hints to the CPU and the kernel |
 
-mod announce;
-mod backup_summary;
-#[doc(hidden)]
-pub mod cache;
-mod clock;
 #[doc(hidden)]
 pub mod collection;
-mod completion;
-#[doc(hidden)]
-pub mod database;
-#[doc(hidden)]
-pub mod deadline;
-mod directory;
-mod draft;
 pub mod dump;
 // `Store` has its own module, because `use kvs_engine::*` would otherwise make each call of an engine ambiguous.
 #[doc(hidden)]
@@ -48,79 +53,71 @@ pub mod dynamic {
 }
 mod engine;
 mod error;
-#[doc(hidden)]
-pub mod expired_fields;
-#[doc(hidden)]
-pub mod feed;
-#[doc(hidden)]
-pub mod head;
-mod journal;
-mod kind;
+mod execution;
+mod interface;
 mod kvs;
-#[doc(hidden)]
-pub mod lanes;
-pub mod limits;
 pub mod log;
-mod log_throttle;
 mod memory;
-#[doc(hidden)]
-pub mod moving;
-mod node_cache;
-mod operation;
 mod options;
-mod ownership;
-mod page_cache;
-mod parallel;
-mod prefetch;
-mod program;
+mod pages;
 pub mod repair;
-mod reserve_share;
-mod round;
-mod scan;
-mod scheduling;
 #[cfg(feature = "sled")]
 mod sled;
-mod stats;
-mod step;
 pub mod storage;
-mod sync;
-pub mod text;
+mod system;
 #[cfg(fuzzing)]
 mod testing {
     pub mod fuzzing;
 }
-mod threads;
 
-pub use clock::Clock;
-pub use completion::{Complete, Completion};
-#[doc(hidden)]
-pub use draft::{
-    CacheUpdate, Change, ChangedKey, Draft, Effects, Held, KeyPage, KnownSource, Listed, Paged, Source, Writing,
-    decimal_sum, version_of,
-};
 pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};
 #[doc(hidden)]
-pub use kind::{Kind, WRONG_TYPE};
+pub use execution::cache;
+#[doc(hidden)]
+pub use execution::draft::{
+    CacheUpdate, Change, ChangedKey, Draft, Effects, Held, KeyPage, KnownSource, Listed, Paged, Source, Writing,
+    decimal_sum, version_of,
+};
+#[doc(hidden)]
+pub use execution::expired_fields;
+#[doc(hidden)]
+pub use execution::feed;
+#[doc(hidden)]
+pub use execution::moving;
+#[doc(hidden)]
+pub use execution::program::{Attempt, AttemptCause, Conversion, Program, run_within_limits};
+#[doc(hidden)]
+pub use execution::round::{Admission, History, Ran, Round, Work};
+#[doc(hidden)]
+pub use execution::step::{Step, Steps};
+pub use interface::completion::{Complete, Completion};
+#[doc(hidden)]
+pub use interface::database;
+#[doc(hidden)]
+pub use interface::kind::{Kind, WRONG_TYPE};
+#[doc(hidden)]
+pub use interface::lanes;
+pub use interface::limits;
+pub use interface::limits::Limits;
+pub use interface::operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
+#[doc(hidden)]
+pub use interface::reserve_share::ReserveShare;
+pub use interface::scan::{Cursor, Entry, Page, Scan};
+pub use interface::stats::{NoObserver, Observer, Stats};
+pub use interface::text;
 pub use kvs::{KvStore, backup, verify};
-pub use limits::Limits;
-pub use log_throttle::{LogThrottle, LogThrottle as Repeated};
 pub use memory::MemoryEngine;
-pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
-pub use program::{Attempt, AttemptCause, Conversion, Program, run_within_limits};
-#[doc(hidden)]
-pub use reserve_share::ReserveShare;
-#[doc(hidden)]
-pub use round::{Admission, History, Ran, Round, Work};
-pub use scan::{Cursor, Entry, Page, Scan};
-#[doc(hidden)]
-pub use scheduling::make_thread_patient;
+pub use pages::head;
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
-pub use stats::{NoObserver, Observer, Stats};
+pub use system::clock::Clock;
 #[doc(hidden)]
-pub use step::{Step, Steps};
+pub use system::deadline;
+pub use system::log_throttle::{LogThrottle, LogThrottle as Repeated};
+#[doc(hidden)]
+pub use system::scheduling::make_thread_patient;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

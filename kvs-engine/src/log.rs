@@ -28,9 +28,9 @@ pub use framed::options::{LogOptions, LogStats, ReadLimits};
 pub use framed::{Entry, FramedLog};
 
 use crate::error::{Error, Result};
-use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
-use crate::sync::{Arc, Lock as _, Mutex};
+use crate::system::log_throttle::LogThrottle;
+use crate::system::sync::{Arc, Lock as _, Mutex};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
 use preallocation::Preallocation;

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use crate::announce::announce;
-use crate::clock::Clock;
 use crate::collection::Trim;
-use crate::completion::Completion;
-use crate::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
-use crate::draft::{Draft, Held, Listed, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
-use crate::feed::Feed;
-use crate::kind::Kind;
-use crate::limits::Limits;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Program, run_within_limits};
-use crate::scan::{Page, PageBuilder, Scan, TypedPage};
-use crate::stats::Stats;
-use crate::sync::{Arc, Lock as _, Mutex, MutexGuard, StdArc};
+use crate::execution::announce::announce;
+use crate::execution::draft::{Draft, Held, Listed, version_of};
+use crate::execution::feed::Feed;
+use crate::execution::program::{Program, run_within_limits};
+use crate::interface::completion::Completion;
+use crate::interface::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
+use crate::interface::kind::Kind;
+use crate::interface::limits::Limits;
+use crate::interface::operation::{Operation, Outcome};
+use crate::interface::scan::{Page, PageBuilder, Scan, TypedPage};
+use crate::interface::stats::Stats;
+use crate::system::clock::Clock;
+use crate::system::sync::{Arc, Lock as _, Mutex, MutexGuard, StdArc};
 
 /// An engine that stores all entries in one map in memory. A write counts as durable as soon as it is in the map.
 #[derive(Debug, Clone, Default)]

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cache::Cache;
-use crate::clock::Clock;
 use crate::collection::Trim;
-use crate::completion::Completion;
-use crate::limits::Limits;
-use crate::operation::Operation;
-use crate::stats::{NoObserver, Observer};
+use crate::execution::cache::Cache;
+use crate::interface::completion::Completion;
+use crate::interface::limits::Limits;
+use crate::interface::operation::Operation;
+use crate::interface::stats::{NoObserver, Observer};
+use crate::system::clock::Clock;
 
 /// Decides when a write is fsynced, and therefore which failures can lose an acknowledged write.
 ///

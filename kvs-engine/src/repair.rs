@@ -43,27 +43,27 @@ use std::sync::Arc;
 pub use loss::{KeyLoss, Loss, Then};
 use serde::Serialize;
 
-use crate::database::is_internal;
-use crate::directory::{check_empty, existing, new_copy_of, sorted_names};
-use crate::draft::{Draft, Held};
 use crate::dump;
 use crate::engine::KvsEngine as _;
 #[cfg(doc)]
 use crate::error::Error;
 use crate::error::Result;
-use crate::kind::Kind;
+use crate::execution::draft::{Draft, Held};
+use crate::execution::step::Step;
+use crate::interface::database::is_internal;
+use crate::interface::kind::Kind;
+use crate::interface::limits::{HIGHEST_MAX_VALUE_BYTES, Limits, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
+use crate::interface::scan::Entry;
 use crate::kvs::KvStore;
 use crate::kvs::backup::is_of_group;
 use crate::kvs::directory::lock_store;
 use crate::kvs::verify::{self, Finding, FindingKind, MAX_FINDINGS};
-use crate::limits::{HIGHEST_MAX_VALUE_BYTES, Limits, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
 use crate::log::ballast;
 use crate::log::format::id_of;
 use crate::log::format::manifest::Holds;
 use crate::options::Options;
-use crate::scan::Entry;
-use crate::step::Step;
 use crate::storage::Storage;
+use crate::storage::directory::{check_empty, existing, new_copy_of, sorted_names};
 
 /// The size limit for the keys and values in one batch that is written to the new store, in bytes.
 const BATCH_BYTES: usize = MAX_BATCH_BYTES / 16;

@@ -13,13 +13,13 @@ use super::sorted_set::trees_differ;
 use super::stream::unpack;
 use super::times::{TIMES_DIFFER, Times};
 use super::tree::Tree;
-use crate::draft::{Draft, Held, Source};
 use crate::error::Result;
-use crate::head::entry::{Entry, Item};
-use crate::head::node::Node;
-use crate::head::{Head, journal_key, parse_head};
-use crate::kind::Kind;
-use crate::limits::Limits;
+use crate::execution::draft::{Draft, Held, Source};
+use crate::interface::kind::Kind;
+use crate::interface::limits::Limits;
+use crate::pages::head::entry::{Entry, Item};
+use crate::pages::head::node::Node;
+use crate::pages::head::{Head, journal_key, parse_head};
 
 /// Checks a head and its trees, and calls `visit` with the key of each page and journal record. A string must be a
 /// trash record.

@@ -7,8 +7,8 @@ use std::ops::{Range, RangeInclusive};
 
 use super::records::{Record, Records};
 use crate::error::{Error, Result};
-use crate::head::entry::{Item, Parser};
-use crate::head::{parse_stream_id, stream_id_label};
+use crate::pages::head::entry::{Item, Parser};
+use crate::pages::head::{parse_stream_id, stream_id_label};
 
 /// The first word of each kind of record, in the order of the tree.
 const GROUP: &[u8] = b"group ";

@@ -15,12 +15,12 @@ use super::order::Order;
 use super::pages::Pages;
 use super::times::{MAX_TIME, TIMES_DIFFER, Times};
 use super::tree::Element;
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::expired_fields::ExpiredFields;
-use crate::head::entry::Entry;
-use crate::kind::Kind;
-use crate::operation::ExpiryCondition;
+use crate::execution::draft::Draft;
+use crate::execution::expired_fields::ExpiredFields;
+use crate::interface::kind::Kind;
+use crate::interface::operation::ExpiryCondition;
+use crate::pages::head::entry::Entry;
 
 /// A field and its value.
 type Pair = (Vec<u8>, Vec<u8>);

@@ -1,12 +1,12 @@
 //! Describes a collection of any type, without reading all of its pages.
 
 use super::pages::Pages;
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::head::entry::{Entry, Item};
-use crate::head::node::Node;
-use crate::head::parse_head;
-use crate::kind::Kind;
+use crate::execution::draft::Draft;
+use crate::interface::kind::Kind;
+use crate::pages::head::entry::{Entry, Item};
+use crate::pages::head::node::Node;
+use crate::pages::head::parse_head;
 
 /// The size of a string, or of a collection's elements as they are stored, in bytes; `None` for a missing key. Reads at
 /// most `max_leaves` leaves of each tree, and estimates the others.

@@ -1,12 +1,12 @@
 //! Renames and copies keys of any type.
 
 use super::pages::{Pages, copied_id};
-use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::entry::Entry;
-use crate::head::node::Node;
-use crate::head::{page_key, parse_head};
-use crate::kind::Kind;
+use crate::execution::draft::{Draft, Held};
+use crate::interface::kind::Kind;
+use crate::pages::head::entry::Entry;
+use crate::pages::head::node::Node;
+use crate::pages::head::{page_key, parse_head};
 
 /// Moves a key with its expiry, and replaces `to`. The pages of a collection stay where they are.
 ///

@@ -1,7 +1,7 @@
 //! Reads and writes the time in the label of a hash's field. The label is `<hash>@<time>`; a small hash has only
 //! `@<time>`.
 
-use crate::head::entry::Parser;
+use crate::pages::head::entry::Parser;
 
 /// The length of a name's hash in a label.
 const HASH_DIGITS: usize = 8;

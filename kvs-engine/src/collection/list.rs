@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use super::opened::{Opened, name_of};
 use super::order::Order;
-use crate::draft::Draft;
 use crate::error::{Error, Result};
-use crate::head::entry::Entry;
-use crate::kind::Kind;
+use crate::execution::draft::Draft;
+use crate::interface::kind::Kind;
+use crate::pages::head::entry::Entry;
 
 /// Elements in the order of their positions.
 pub struct List<'a, 's>(Opened<'a, 's>);

@@ -14,9 +14,9 @@ use super::order::Order;
 use super::pages::{MAX_INLINE_BYTES, Pages};
 use super::tree::{Element, Found, MAX_NODE_BYTES, MIN_BULK_ELEMENTS, Target, Tree};
 use crate::error::Result;
-use crate::head::entry::{Entry, Item, Parser};
-use crate::head::node::Node;
-use crate::head::{hex_digits, parse_integer};
+use crate::pages::head::entry::{Entry, Item, Parser};
+use crate::pages::head::node::Node;
+use crate::pages::head::{hex_digits, parse_integer};
 
 /// One call of a scan ends early after this many bytes, so that a scan can read long elements with any count.
 const MAX_SCAN_BYTES: usize = 16 * 1024 * 1024;

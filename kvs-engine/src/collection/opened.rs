@@ -6,12 +6,12 @@ use std::ops::Range;
 use super::order::Order;
 use super::pages::Pages;
 use super::tree::Tree;
-use crate::draft::{Collection, Draft};
 use crate::error::Result;
-use crate::head::Head;
-use crate::head::entry::{Entry, Item};
-use crate::kind::Kind;
-use crate::limits::check;
+use crate::execution::draft::{Collection, Draft};
+use crate::interface::kind::Kind;
+use crate::interface::limits::check;
+use crate::pages::head::Head;
+use crate::pages::head::entry::{Entry, Item};
 
 /// The limit for the elements that one call returns, in bytes. The first element always fits.
 const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;

@@ -2,9 +2,9 @@
 //! then their names as bytes.
 
 use super::label;
-use crate::head::entry::{Entry, Item, Parser};
-use crate::head::node::Node;
-use crate::head::{parse_hex, parse_hex_digits, parse_stream_id};
+use crate::pages::head::entry::{Entry, Item, Parser};
+use crate::pages::head::node::Node;
+use crate::pages::head::{parse_hex, parse_hex_digits, parse_stream_id};
 
 /// The longest name that a branch repeats, in bytes. Longer names would leave room for too few children.
 const MAX_SEPARATOR_NAME_BYTES: usize = 128;

@@ -6,10 +6,10 @@
 use std::collections::HashSet;
 
 use crate::collection::page_keys;
-use crate::draft::{Held, Source};
 use crate::error::{Error, Result};
-use crate::head::Head;
-use crate::kind::Kind;
+use crate::execution::draft::{Held, Source};
+use crate::interface::kind::Kind;
+use crate::pages::head::Head;
 
 /// The pages that have no owner yet.
 pub(crate) struct Ownership {

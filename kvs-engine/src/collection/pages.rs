@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
-use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::entry::{Child, Item};
-use crate::head::node::Node;
-use crate::head::{Head, damaged, page_key, trash_record};
+use crate::execution::draft::{Draft, Held};
+use crate::pages::head::entry::{Child, Item};
+use crate::pages::head::node::Node;
+use crate::pages::head::{Head, damaged, page_key, trash_record};
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(super) const MAX_INLINE_BYTES: usize = 512;

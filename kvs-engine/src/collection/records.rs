@@ -7,7 +7,7 @@ use super::opened::{Opened, name_of, result_bytes};
 use super::order::Order;
 use super::tree::{Target, Tree};
 use crate::error::Result;
-use crate::head::entry::Entry;
+use crate::pages::head::entry::Entry;
 
 /// A name and its value.
 pub(super) type Record = (Vec<u8>, Vec<u8>);

@@ -6,17 +6,17 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Conversion, Program};
+use crate::execution::draft::Draft;
+use crate::execution::program::{Conversion, Program};
+use crate::interface::operation::{Operation, Outcome};
 
 /// Retires the oldest records in the journal of this stored key. It changes no element, and makes no event.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Retire {
     /// The key of the collection.
-    #[serde(rename = "retire", with = "crate::text")]
+    #[serde(rename = "retire", with = "crate::interface::text")]
     pub key: Vec<u8>,
 }
 

@@ -5,9 +5,9 @@ use std::ops::Range;
 use super::names::Names;
 use super::opened::{Opened, name_of};
 use super::order::Order;
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::kind::Kind;
+use crate::execution::draft::Draft;
+use crate::interface::kind::Kind;
 
 /// Distinct members. A small set keeps integers in numeric order, and other members in the order of insertion.
 pub struct Set<'a, 's>(Opened<'a, 's>);

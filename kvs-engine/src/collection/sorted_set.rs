@@ -11,10 +11,10 @@ use super::opened::{Opened, name_of};
 use super::order::{Order, parse_score, score_label, score_number};
 use super::pages::Pages;
 use super::tree::Target;
-use crate::draft::Draft;
 use crate::error::{Error, Result};
-use crate::head::entry::{Entry, Item};
-use crate::kind::Kind;
+use crate::execution::draft::Draft;
+use crate::interface::kind::Kind;
+use crate::pages::head::entry::{Entry, Item};
 
 /// A member and its score.
 type Scored = (Vec<u8>, f64);

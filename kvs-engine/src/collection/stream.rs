@@ -9,11 +9,11 @@ use super::order::Order;
 use super::pages::Pages;
 use super::records::Records;
 use super::tree::Target;
-use crate::draft::Draft;
 use crate::error::{Error, Result};
-use crate::head::entry::{Entry, Item, Parser};
-use crate::head::{parse_stream_id, stream_id_label};
-use crate::kind::Kind;
+use crate::execution::draft::Draft;
+use crate::interface::kind::Kind;
+use crate::pages::head::entry::{Entry, Item, Parser};
+use crate::pages::head::{parse_stream_id, stream_id_label};
 
 const ID_TOO_LOW: Error = Error::WrongValue { reason: "the id is lower than the id of the last entry of the stream" };
 

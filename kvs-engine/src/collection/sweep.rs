@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::pages::Pages;
-use crate::database::TRASH;
-use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::node::Node;
-use crate::head::{journal_key, parse_head};
-use crate::moving::mark_key;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Conversion, Program};
+use crate::execution::draft::{Draft, Held};
+use crate::execution::moving::mark_key;
+use crate::execution::program::{Conversion, Program};
+use crate::interface::database::TRASH;
+use crate::interface::operation::{Operation, Outcome};
+use crate::pages::head::node::Node;
+use crate::pages::head::{journal_key, parse_head};
 
 /// The maximum number of pages that one sweep frees, so that it delays other requests only briefly.
 const MAX_FREED_PAGES: usize = 256;
@@ -24,7 +24,7 @@ const MAX_FREED_PAGES: usize = 256;
 const MAX_PAGES_OF_ENTRY: usize = 2;
 
 /// Frees some pages of the trash record with this key, and leaves the other pages in new trash records. Does nothing if
-/// the record is missing, or [marked](crate::moving). It also runs on a full disk.
+/// the record is missing, or [marked](crate::execution::moving). It also runs on a full disk.
 #[derive(Debug, Clone)]
 pub struct Sweep(pub Vec<u8>);
 

@@ -11,11 +11,11 @@ mod store;
 
 use self::store::{KEY, Store};
 use super::{Hash, List, Set, SortedSet, Stream, Sweep, copy, rename};
-use crate::draft::Held;
 use crate::error::Error;
-use crate::kind::{Kind, WRONG_TYPE};
-use crate::limits::DEFAULT_MAX_VALUE_BYTES;
-use crate::program::Program as _;
+use crate::execution::draft::Held;
+use crate::execution::program::Program as _;
+use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::limits::DEFAULT_MAX_VALUE_BYTES;
 
 fn texts(elements: Vec<Vec<u8>>) -> Vec<String> {
     elements.into_iter().map(|element| String::from_utf8(element).unwrap()).collect()
@@ -202,7 +202,7 @@ fn a_stream_refuses_ids_below_its_last_entry() {
 
 #[test]
 fn a_sweep_travels_as_json_and_touches_only_trash() {
-    let key = [crate::database::TRASH, b"00000000000000000000000000000001/7"].concat();
+    let key = [crate::interface::database::TRASH, b"00000000000000000000000000000001/7"].concat();
     assert_eq!(Sweep::from_json(&Sweep(key.clone()).to_json()).unwrap().0, key);
 
     let mut store = Store::default();

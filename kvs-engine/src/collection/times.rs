@@ -6,8 +6,8 @@ use super::opened::{Opened, name_of};
 use super::order::{Order, score_number};
 use super::tree::{Target, Tree};
 use crate::error::Result;
-use crate::head::FieldTimes;
-use crate::head::entry::{Entry, Item, Parser};
+use crate::pages::head::FieldTimes;
+use crate::pages::head::entry::{Entry, Item, Parser};
 
 /// The latest time of a field, in the year 287,396. The tree compares times as scores, which are exact up to here.
 pub(super) const MAX_TIME: u64 = 1 << 53;

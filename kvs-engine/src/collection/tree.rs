@@ -14,8 +14,8 @@ use std::sync::Arc;
 use super::order::Order;
 use super::pages::Pages;
 use crate::error::Result;
-use crate::head::entry::{Child, Entry};
-use crate::head::node::{Node, Place};
+use crate::pages::head::entry::{Child, Entry};
+use crate::pages::head::node::{Node, Place};
 
 /// A node with more bytes is split. A change may write whole nodes to the log, so they are small.
 pub(super) const MAX_NODE_BYTES: usize = 2048;

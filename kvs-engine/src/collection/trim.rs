@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::hash::Hash;
-use crate::draft::{Draft, version_of};
 use crate::error::Result;
-use crate::kind::Kind;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Conversion, Program};
-use crate::text::Key;
+use crate::execution::draft::{Draft, version_of};
+use crate::execution::program::{Conversion, Program};
+use crate::interface::kind::Kind;
+use crate::interface::operation::{Operation, Outcome};
+use crate::interface::text::Key;
 
 /// The number of fields that one trim removes. Each changes another page, and a leader serves no client meanwhile.
 pub const TRIMMED_FIELDS: u64 = 32;

@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 
 use super::fields::{begin_line, end_line};
 use crate::collection::{GroupPart, Hash, List, Set, SortedSet, Stream};
-use crate::completion::Completion;
-use crate::draft::Draft;
 use crate::engine::Store;
 use crate::error::{Error, Result};
-use crate::head::stream_id_label;
-use crate::kind::{Kind, WRONG_TYPE};
-use crate::operation::{Operation, Outcome};
-use crate::program::{Conversion, Program};
+use crate::execution::draft::Draft;
+use crate::execution::program::{Conversion, Program};
+use crate::interface::completion::Completion;
+use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::operation::{Operation, Outcome};
+use crate::pages::head::stream_id_label;
 
 /// A line takes no further element that would make its elements longer than this, in bytes.
 const LINE_BYTES: usize = 1024 * 1024;

@@ -1,6 +1,6 @@
 //! Writes the fields that all lines of a dump have.
 
-use crate::database::split;
+use crate::interface::database::split;
 use crate::kvs::record;
 
 /// Begins a line with the database and the key.

@@ -1,10 +1,10 @@
 //! Attaches the events of a request to its response, so that the [`Feed`] reports them once the request is durable.
 
-use crate::completion::Completion;
 use crate::error::Result;
-use crate::feed::{Event, Feed};
-use crate::operation::Outcome;
-use crate::sync::StdArc;
+use crate::execution::feed::{Event, Feed};
+use crate::interface::completion::Completion;
+use crate::interface::operation::Outcome;
+use crate::system::sync::StdArc;
 
 /// Reserves a place for `events` in the feed. Call it under the key locks, once the changes can no longer be refused.
 /// Returns the completion and the result to use in place of the given ones.

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::completion::Completion;
-use crate::database::{is_internal, split};
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::limits::ProgramLimits;
-use crate::operation::{Mutation, Operation, Outcome};
-use crate::program::{Conversion, Program};
-pub use crate::stats::EvictionCause;
-use crate::text::Key;
+use crate::execution::draft::Draft;
+use crate::execution::program::{Conversion, Program};
+use crate::interface::completion::Completion;
+use crate::interface::database::{is_internal, split};
+use crate::interface::limits::ProgramLimits;
+use crate::interface::operation::{Mutation, Operation, Outcome};
+pub use crate::interface::stats::EvictionCause;
+use crate::interface::text::Key;
 
 /// The hidden channel on which an eviction reports each key, so that all members of a group learn of it.
 pub const EVICTED_CHANNEL: &[u8] = b"\0kvs/shard/\0evicted";
@@ -113,8 +113,8 @@ impl Program for Evict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::{PAGES, stored_key};
-    use crate::moving::SHARD_KEY;
+    use crate::execution::moving::SHARD_KEY;
+    use crate::interface::database::{PAGES, stored_key};
 
     #[test]
     fn only_the_named_keys_of_clients_are_cache() {

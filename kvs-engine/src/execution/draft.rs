@@ -33,17 +33,17 @@ pub(crate) use source::{check_listed, collect_listed};
 pub use trees::Writing;
 use trees::{Trees, Unread};
 
-use crate::database::{is_internal, split};
-use crate::deadline;
 use crate::error::{Error, Result};
-use crate::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
-use crate::head::node::Node;
-use crate::head::{Head, page_key, parse_head, parse_page, without_journal};
-use crate::kind::{Kind, WRONG_TYPE};
-use crate::limits::{Limits, ProgramLimits, check};
-use crate::node_cache::NodeCache;
-use crate::reserve_share::ReserveShare;
-use crate::sync::Lock as _;
+use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
+use crate::interface::database::{is_internal, split};
+use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::limits::{Limits, ProgramLimits, check};
+use crate::interface::reserve_share::ReserveShare;
+use crate::pages::head::node::Node;
+use crate::pages::head::{Head, page_key, parse_head, parse_page, without_journal};
+use crate::pages::node_cache::NodeCache;
+use crate::system::deadline;
+use crate::system::sync::Lock as _;
 
 /// The maximum number of unchanged heads that stay parsed.
 const MAX_PARSED: usize = 512;
@@ -664,8 +664,8 @@ pub fn version_of(held: Option<&Held>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
-    use crate::operation::{Action, Expected, Expiry, ExpiryCondition, Operation};
+    use crate::interface::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
+    use crate::interface::operation::{Action, Expected, Expiry, ExpiryCondition, Operation};
 
     /// A store in which every key has the longest value, except `damaged` and `expired`.
     fn long_values(key: &[u8], _: bool) -> Result<Option<Held>> {

@@ -22,11 +22,11 @@ pub use history::{Entry, HISTORY_BYTES, Position, Reading};
 pub use subscriptions::Subscriptions;
 
 use self::history::History;
-use crate::completion::Completion;
-use crate::database::is_internal;
-use crate::draft::{Change, Held};
-use crate::kind::Kind;
-use crate::sync::Lock as _;
+use crate::execution::draft::{Change, Held};
+use crate::interface::completion::Completion;
+use crate::interface::database::is_internal;
+use crate::interface::kind::Kind;
+use crate::system::sync::Lock as _;
 
 /// Receives the events of a feed. The methods run on the threads that commit, so they must not block, and must not call
 /// the feed or the engine.
@@ -271,7 +271,7 @@ impl std::fmt::Debug for Feed {
 mod tests {
     use super::*;
     use crate::error::Error;
-    use crate::operation::Outcome;
+    use crate::interface::operation::Outcome;
 
     fn set(key: &str, bytes: usize) -> Event {
         Event::Change { key: key.into(), held: Some(Held::new(vec![b'v'; bytes], None)), has_expired: false }

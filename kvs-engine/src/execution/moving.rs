@@ -3,10 +3,10 @@
 //! A page does not name its key, only the id of its collection. A *mark* is an internal key that names such an id. A
 //! marked collection is being copied or removed page by page, so it may be incomplete. The sweep and `verify` skip it.
 
-use crate::database::{PAGES, TRASH};
-use crate::draft::Held;
-use crate::head::{parse_hex, write_id};
-use crate::kind::Kind;
+use crate::execution::draft::Held;
+use crate::interface::database::{PAGES, TRASH};
+use crate::interface::kind::Kind;
+use crate::pages::head::{parse_hex, write_id};
 
 /// The key of the record that says which slots a shard owns. It stays in a restored store.
 pub const SHARD_KEY: &[u8] = b"\0raft/shard";

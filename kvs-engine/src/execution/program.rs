@@ -7,10 +7,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::draft::Draft;
 use crate::error::Result;
-use crate::limits::ProgramLimits;
-use crate::operation::{Operation, Outcome};
+use crate::execution::draft::Draft;
+use crate::interface::limits::ProgramLimits;
+use crate::interface::operation::{Operation, Outcome};
 
 /// One try of a blocking command whose client takes turns with the clients of other members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ pub trait Program: Send + Sync + 'static {
     #[doc(hidden)]
     fn set_attempt(&mut self, _attempt: Attempt) {}
 
-    /// Whether the result may depend on the [subscribers](crate::feed::Subscribers) of the group.
+    /// Whether the result may depend on the [subscribers](crate::execution::feed::Subscribers) of the group.
     #[doc(hidden)]
     fn counts_subscribers(&self) -> bool {
         false

@@ -12,14 +12,14 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::draft::{CacheUpdate, Change, Content, ContentChange, Draft, Request, Sealed};
 use crate::error::{Error, Result};
-use crate::feed::Event;
-use crate::head::has_groups;
-use crate::kind::Kind;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Program, run_within_limits};
-use crate::reserve_share::ReserveShare;
+use crate::execution::draft::{CacheUpdate, Change, Content, ContentChange, Draft, Request, Sealed};
+use crate::execution::feed::Event;
+use crate::execution::program::{Program, run_within_limits};
+use crate::interface::kind::Kind;
+use crate::interface::operation::{Operation, Outcome};
+use crate::interface::reserve_share::ReserveShare;
+use crate::pages::head::has_groups;
 
 /// A round takes no further request when its changes, events and results have this many bytes.
 const MAX_BYTES: usize = 256 * 1024;
@@ -203,7 +203,7 @@ impl History {
         self.steps.into_iter().flatten().map(|step| step.into_event(true))
     }
 
-    /// The events for a [`Feed`](crate::feed::Feed), as [`events_of`](crate::feed::Feed::events_of) chooses them.
+    /// The events for a [`Feed`](crate::execution::feed::Feed), as [`events_of`](crate::execution::feed::Feed::events_of) chooses them.
     pub(crate) fn into_feed_events(self, wants_strings: bool) -> Vec<Event> {
         let is_wanted = |step: &Step| match step {
             Step::Change { content, .. } => wants_strings || content.as_ref().is_some_and(is_collection),
@@ -291,7 +291,7 @@ fn is_collection(content: &Content) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draft::Held;
+    use crate::execution::draft::Held;
 
     #[test]
     fn each_kind_of_request_has_its_part_of_the_reserve() {

@@ -1,9 +1,9 @@
 //! Defines `Step`, one part of an entry of a replicated log.
 
-use crate::draft::{Draft, Effects, Held};
 use crate::error::Result;
-use crate::limits::Limits;
-use crate::operation::{Operation, Outcome};
+use crate::execution::draft::{Draft, Effects, Held};
+use crate::interface::limits::Limits;
+use crate::interface::operation::{Operation, Outcome};
 
 /// What a member of a group applies to its store.
 #[derive(Debug, Clone, PartialEq, Eq)]

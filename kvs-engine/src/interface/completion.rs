@@ -4,9 +4,9 @@
 //! [`Error::Closed`], so that no caller waits forever.
 
 use crate::error::{Error, Result};
-use crate::lanes::Lane;
-use crate::operation::Outcome;
-use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
+use crate::interface::lanes::Lane;
+use crate::interface::operation::Outcome;
+use crate::system::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// A shorter result takes less memory than its request, so its size is not reported.
 const UNCHARGED_BYTES: usize = 256;

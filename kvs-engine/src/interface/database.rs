@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
 
 /// The number of databases.
 pub const DATABASES: u8 = 16;

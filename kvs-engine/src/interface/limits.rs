@@ -1,8 +1,8 @@
 //! Defines and checks the size limits of an engine. The protocol's frame limit is derived from them.
 
-use crate::database::{is_internal, split};
 use crate::error::{Error, Result};
-use crate::operation::Operation;
+use crate::interface::database::{is_internal, split};
+use crate::interface::operation::Operation;
 
 /// The longest key, in bytes. At this size, a single read of the start of a record includes the whole key.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
@@ -145,7 +145,7 @@ pub(crate) fn check(what: &'static str, bytes: usize, limit_bytes: usize) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::Mutation;
+    use crate::interface::operation::Mutation;
 
     fn set(key_bytes: usize, value_bytes: usize) -> Mutation {
         Mutation::Set { key: vec![0; key_bytes], value: vec![0; value_bytes] }

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
-use crate::text;
+use crate::interface::text;
 
 /// One request to an engine. Keys and values are bytes; see [`text`] for their JSON form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

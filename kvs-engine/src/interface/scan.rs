@@ -17,10 +17,12 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
-use crate::database::{split, stored_key};
 use crate::error::{Error, Result};
-use crate::kind::Kind;
-use crate::limits::{self, DEFAULT_PAGE_BYTES, DEFAULT_PAGE_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS, MAX_PAGE_RECORDS};
+use crate::interface::database::{split, stored_key};
+use crate::interface::kind::Kind;
+use crate::interface::limits::{
+    self, DEFAULT_PAGE_BYTES, DEFAULT_PAGE_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS, MAX_PAGE_RECORDS,
+};
 
 /// The parameters of one page of a scan.
 #[derive(Debug, Clone, PartialEq, Eq)]

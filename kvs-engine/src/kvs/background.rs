@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use crate::error::{Error, Result};
-use crate::sync::atomic::{AtomicBool, Ordering};
-use crate::sync::{Condvar, Lock as _, Mutex, MutexGuard, PoisonError};
+use crate::system::sync::atomic::{AtomicBool, Ordering};
+use crate::system::sync::{Condvar, Lock as _, Mutex, MutexGuard, PoisonError};
 
 #[derive(Default)]
 pub(super) struct Background {

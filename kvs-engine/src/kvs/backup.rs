@@ -46,8 +46,8 @@ pub(crate) mod create;
 mod outgoing;
 mod restore;
 
-pub use crate::backup_summary::Backup;
-use crate::moving::SHARD_KEY;
+use crate::execution::moving::SHARD_KEY;
+pub use crate::interface::backup_summary::Backup;
 #[doc(hidden)]
 pub use outgoing::Outgoing;
 pub use restore::{Restored, restore, restore_storage};

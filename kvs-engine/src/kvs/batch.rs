@@ -16,9 +16,9 @@ use super::index::{KeyHash, Shard};
 use super::read::{Found, Reader};
 use super::record::{self, Write};
 use crate::error::Result;
+use crate::interface::operation::Mutation;
 use crate::log::space::Purpose;
-use crate::operation::Mutation;
-use crate::sync::MutexGuard;
+use crate::system::sync::MutexGuard;
 
 /// A line is full when its mutations have this many bytes.
 pub(super) const LINE_BYTES: usize = 640;

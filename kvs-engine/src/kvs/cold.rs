@@ -16,13 +16,13 @@ use std::time::Instant;
 use super::location::Location;
 use super::prefetch::BATCH_BYTES;
 use super::read::Reader;
-use crate::draft::Draft;
 use crate::engine::{DiskRead, KeyIterator};
 use crate::error::Error;
-use crate::limits::Limits;
+use crate::execution::draft::Draft;
+use crate::interface::limits::Limits;
 use crate::log::segments::segment::Segment;
-use crate::page_cache;
-use crate::sync::Arc;
+use crate::system::page_cache;
+use crate::system::sync::Arc;
 use sampler::Sampler;
 
 /// The number of keys that are checked after a cold record.

@@ -27,12 +27,12 @@ use super::rate_limiter::RateLimiter;
 use super::response::StoreLog;
 use super::usage::Usage;
 use crate::error::{Error, Result};
+use crate::interface::stats::{Stats, microseconds, observe};
 use crate::log::segments::segment::Segment;
-use crate::log_throttle::LogThrottle;
 use crate::options::Options;
-use crate::stats::{Stats, microseconds, observe};
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, Lock as _, Mutex};
+use crate::system::log_throttle::LogThrottle;
+use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, Lock as _, Mutex};
 use picker::{candidates, choose, damage_pins_removals, fitting, is_recently_damaged, is_worth_compacting};
 use step::Step;
 

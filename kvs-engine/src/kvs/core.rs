@@ -24,18 +24,18 @@ use super::record::Write;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
 use super::update::Updater;
 use super::usage::Usage;
-use crate::completion::Completion;
 use crate::error::{Error, Result};
+use crate::execution::round::Work;
+use crate::interface::completion::Completion;
+use crate::interface::operation::{Action, Expected, Expiry, Operation, Outcome};
+use crate::interface::stats::Stats;
 use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
-use crate::node_cache::{DEFAULT_BYTES, NodeCache};
-use crate::operation::{Action, Expected, Expiry, Operation, Outcome};
 use crate::options::Options;
-use crate::round::Work;
-use crate::stats::Stats;
-use crate::sync::atomic::{AtomicU64, Ordering};
-use crate::sync::{Arc, Lock as _, Mutex, StdArc};
-use crate::threads::Service;
+use crate::pages::node_cache::{DEFAULT_BYTES, NodeCache};
+use crate::system::sync::atomic::{AtomicU64, Ordering};
+use crate::system::sync::{Arc, Lock as _, Mutex, StdArc};
+use crate::system::threads::Service;
 
 /// Whether a store was opened read-only or for writing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

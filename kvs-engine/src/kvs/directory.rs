@@ -1,9 +1,9 @@
 //! Checks whether a directory holds a store of the `kvs` engine, or an incomplete copy of one.
 
-use crate::directory::{lock_to_read, sorted_names};
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::storage::Storage;
+use crate::storage::directory::{lock_to_read, sorted_names};
 
 /// This file marks a directory whose data is still being written. Opening a store in such a directory fails, because
 /// the store would lack data.

@@ -1,4 +1,4 @@
-//! `Evictor` frees space and memory by removing the keys of the [`Cache`](crate::cache::Cache). It uses the search and
+//! `Evictor` frees space and memory by removing the keys of the [`Cache`](crate::execution::cache::Cache). It uses the search and
 //! the paced removal of [expiry](super::expiry), and takes the segments in the order of their oldest such key.
 //!
 //! Each turn evicts the cache of at most one segment, and compacts one step. It evicts nothing if compaction alone can
@@ -11,13 +11,13 @@ use super::compaction::{CHEAP_PERCENT, Compactor};
 use super::expiry::{ExpiryRemover, KEYS_AT_ONCE};
 use super::headroom::{Headroom, Shortage};
 use super::index::TRASH_SPACE;
-use crate::cache::{Evict, EvictionCause};
 use crate::error::Result;
-use crate::kind::Kind;
+use crate::execution::cache::{Evict, EvictionCause};
+use crate::execution::round::Work;
+use crate::interface::kind::Kind;
 use crate::log::segments::segment::Segment;
-use crate::round::Work;
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, Lock as _};
+use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, Lock as _};
 
 /// How long the evictor waits for the sweep to free the pages of evicted collections.
 const SWEEP_TIME: Duration = Duration::from_secs(2);
@@ -215,9 +215,9 @@ impl<'a> Evictor<'a> {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use crate::cache::Cache;
+    use crate::execution::cache::Cache;
     use crate::storage::MemoryStorage;
-    use crate::sync::Arc;
+    use crate::system::sync::Arc;
     use crate::{KvStore, KvsEngine as _, Options};
 
     const MAX_KEYS: u64 = 1_000;

@@ -19,17 +19,17 @@ use super::read::Reader;
 use super::record::{self, Part};
 use super::update::Updater;
 use crate::collection::Trim;
-use crate::completion::Completion;
-use crate::draft::version_of;
 use crate::error::{Error, Result};
+use crate::execution::draft::version_of;
+use crate::execution::round::Work;
+use crate::interface::completion::Completion;
+use crate::interface::operation::{Operation, Outcome};
 use crate::log::format::group;
 use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
-use crate::operation::{Operation, Outcome};
 use crate::options::{RemoveExpired, ReplicateTrim};
-use crate::round::Work;
-use crate::sync::Arc;
-use crate::sync::atomic::Ordering;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::Ordering;
 
 /// After a search, the next search is delayed by `search duration * PAUSE_FACTOR`.
 const PAUSE_FACTOR: u32 = 20;
@@ -263,7 +263,7 @@ mod tests {
 
     use super::*;
     use crate::storage::MemoryStorage;
-    use crate::sync::atomic::AtomicU64;
+    use crate::system::sync::atomic::AtomicU64;
     use crate::{Clock, Held, KvStore, KvsEngine as _, Limits, Options, Step};
 
     const KEYS: u64 = 300;

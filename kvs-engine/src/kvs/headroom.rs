@@ -16,11 +16,11 @@
 
 use super::response::StoreLog;
 use super::usage::Usage;
-use crate::cache::{Cache, EvictionCause};
 use crate::engine::KeyIterator;
+use crate::execution::cache::{Cache, EvictionCause};
 use crate::log::space::reserve_of;
-use crate::sync::Arc;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// The evictor keeps `1 / FREE_SHARE` of the volume free.
 const FREE_SHARE: u64 = 4;

@@ -7,7 +7,7 @@
 //! keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller compares the key in the
 //! record. The caller releases the shard's lock first, because the comparison may read from the disk.
 //!
-//! Each [database](crate::database) has its own *space* of shards, so the index alone can count and list its keys. The
+//! Each [database](crate::interface::database) has its own *space* of shards, so the index alone can count and list its keys. The
 //! pages of collections and the trash have one space each. The shards of all spaces are numbered consecutively.
 //!
 //! A key's entry is in the space of its database, with one exception. A program without databases puts every key into
@@ -22,9 +22,9 @@ use std::hash::{BuildHasher, RandomState};
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
-use crate::database::{DATABASES, TRASH, is_internal, split};
-use crate::prefetch::{Span, prefetch};
-use crate::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
+use crate::interface::database::{DATABASES, TRASH, is_internal, split};
+use crate::system::prefetch::{Span, prefetch};
+use crate::system::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
 pub(crate) use key_hash::{KeyHash, SHARDS, shards_of};
 pub(crate) use shard::Shard;
 

@@ -4,7 +4,7 @@
 //! These locks are taken before every other lock, and may be held during a read from the disk.
 
 use super::index::KeyHash;
-use crate::sync::{Lock as _, Mutex, MutexGuard};
+use crate::system::sync::{Lock as _, Mutex, MutexGuard};
 
 /// The number of locks. Keys share a lock by their hash. A script takes all of them, so more locks make it slower.
 const LOCKS: usize = if cfg!(shuttle) { 4 } else { 64 };

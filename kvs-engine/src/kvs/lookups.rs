@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::read::{Found, Reader};
-use crate::draft::Held;
 use crate::error::Result;
+use crate::execution::draft::Held;
 
 /// Only so many keys are remembered, so that a long read needs no memory for them.
 const MAX_KEYS: usize = 1024;

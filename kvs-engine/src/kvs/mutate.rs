@@ -23,20 +23,20 @@ use super::read::{Found, Reader};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
-use crate::completion::Completion;
 use crate::error::{Error, Result};
-use crate::feed::Feed;
-use crate::head::{has_groups, has_journal};
-use crate::kind::Kind;
+use crate::execution::feed::Feed;
+use crate::execution::moving::SHARD_KEY;
+use crate::interface::completion::Completion;
+use crate::interface::kind::Kind;
+use crate::interface::operation::{Mutation, Outcome};
 use crate::log::format::{
     COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, FIELD_TIMES_VERSION, GROUPS_VERSION, JOURNAL_VERSION,
     SHARDS_VERSION,
 };
 use crate::log::space::Purpose;
-use crate::moving::SHARD_KEY;
-use crate::operation::{Mutation, Outcome};
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, MutexGuard, StdArc};
+use crate::pages::head::{has_groups, has_journal};
+use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, MutexGuard, StdArc};
 
 /// The error text for a panic between the append and the index update. Such a panic poisons the log, because readers
 /// would not find the acknowledged record.
@@ -70,7 +70,7 @@ pub(super) struct Writer {
     pub(super) headroom: Option<Headroom>,
     /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
-    pub(super) fault: crate::sync::atomic::AtomicBool,
+    pub(super) fault: crate::system::sync::atomic::AtomicBool,
 }
 
 impl Writer {

@@ -12,18 +12,18 @@ use super::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Start, Unusa
 use super::core::{Access, Core};
 use super::location::MAX_SEGMENT_BYTES;
 use super::replay;
-use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
-use crate::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
+use crate::interface::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
+use crate::interface::stats::Stats;
 use crate::log::format::manifest::{Holds, Manifest};
 use crate::log::recovery::open::open;
 use crate::log::recovery::read_or_create;
 use crate::options::Options;
-use crate::parallel;
-use crate::stats::Stats;
+use crate::storage::directory::lock_to_write;
 use crate::storage::{Storage, remove_if_exists};
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, StdArc};
+use crate::system::parallel;
+use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, StdArc};
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;

@@ -12,7 +12,7 @@ use super::read::Reader;
 use super::record::Elements;
 use crate::log::format::frame;
 use crate::log::segments::table::View;
-use crate::prefetch::{self, Span};
+use crate::system::prefetch::{self, Span};
 
 /// How many bytes of a long record are prefetched. The CPU's hardware prefetcher loads the rest.
 const RECORD_BYTES: usize = 512;
@@ -67,7 +67,7 @@ pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use crate::storage::MemoryStorage;
-    use crate::sync::Arc;
+    use crate::system::sync::Arc;
     use crate::{KvStore, KvsEngine, Mutation, Options};
 
     #[test]

@@ -9,10 +9,10 @@
 use std::time::Instant;
 
 use super::update::{MAX_ROUND_REQUESTS, MAX_ROUND_TIME, Waiting};
-use crate::completion::Completion;
-use crate::lanes::{Barrier, Choice, Lane, Lanes};
-use crate::round::Work;
-use crate::sync::{Lock as _, Mutex};
+use crate::execution::round::Work;
+use crate::interface::completion::Completion;
+use crate::interface::lanes::{Barrier, Choice, Lane, Lanes};
+use crate::system::sync::{Lock as _, Mutex};
 
 #[derive(Default)]
 pub(super) struct RoundQueue {

@@ -10,17 +10,17 @@ use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, Part, RecordError, Text};
 use super::response::StoreLog;
-use crate::clock::Clock;
-use crate::draft::Held;
 use crate::error::Result;
-use crate::kind::{Kind, WRONG_TYPE};
+use crate::execution::draft::Held;
+use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::operation::Outcome;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
-use crate::operation::Outcome;
-use crate::prefetch::prefetch;
 use crate::storage::{StorageFile, read_exact_at};
-use crate::sync::Arc;
-use crate::sync::atomic::Ordering;
+use crate::system::clock::Clock;
+use crate::system::prefetch::prefetch;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::Ordering;
 
 /// How many bytes the first read of a batch's line requests. The index does not store the line's length. This size
 /// nearly always covers the whole line, and is small enough for a fast allocation.

@@ -16,14 +16,14 @@ use std::collections::HashSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::draft::Change;
-use crate::head::field_times::{self, FieldTimes};
-use crate::kind::Kind;
-use crate::limits::MAX_BATCH_OPERATIONS;
+use crate::execution::draft::Change;
+use crate::interface::kind::Kind;
+use crate::interface::limits::MAX_BATCH_OPERATIONS;
+use crate::interface::operation::Mutation;
+use crate::interface::text::prefers_base64;
 use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
-use crate::operation::Mutation;
-use crate::text::prefers_base64;
+use crate::pages::head::field_times::{self, FieldTimes};
 use parser::{AFTER_BATCH, EXPIRY, TYPE};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text, is_single_set};
 

@@ -22,10 +22,10 @@ use crate::log::format::frame::{self, Line};
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
-use crate::parallel;
 use crate::storage::Storage;
-use crate::sync::Arc;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::system::parallel;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// An index that is being built.
 pub(super) struct Replay<'a> {

@@ -1,10 +1,10 @@
 //! `PendingResponse` holds a response back until the log records that the response depends on are durable.
 
-use crate::completion::Completion;
 use crate::error::Result;
+use crate::interface::completion::Completion;
+use crate::interface::operation::Outcome;
 use crate::log::Log;
 use crate::log::commit::Waiter;
-use crate::operation::Outcome;
 
 /// The log of a store.
 pub(super) type StoreLog = Log<PendingResponse>;

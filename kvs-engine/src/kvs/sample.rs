@@ -3,7 +3,7 @@
 
 use super::index::{KeyHash, shards_of};
 use super::read::{Reader, part_with_hash};
-use crate::database::{DATABASES, DatabaseStats, SampledKey};
+use crate::interface::database::{DATABASES, DatabaseStats, SampledKey};
 
 /// The largest sample of a database. The estimated share of expiring keys is then usually within 6 percentage points.
 const SAMPLE_KEYS: usize = 256;

@@ -15,12 +15,12 @@ use super::location::Location;
 use super::read::{Reader, part_with_hash};
 use super::record::Text;
 use super::response::wait_until_visible;
-use crate::draft::{KeyPage, check_listed, collect_listed};
 use crate::error::{Error, Result};
-use crate::kind::Kind;
-use crate::limits::MAX_PAGE_KEYS;
+use crate::execution::draft::{KeyPage, check_listed, collect_listed};
+use crate::interface::kind::Kind;
+use crate::interface::limits::MAX_PAGE_KEYS;
+use crate::interface::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
 use crate::log::segments::table::View;
-use crate::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
 
 /// How many entries of a shard are copied at once under the shard's lock. The copy takes a few microseconds.
 const SLICE_ENTRIES: usize = 256;
@@ -176,9 +176,9 @@ fn count_of(group: &[(u32, Location)]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{MAX_BATCH_OPERATIONS, MAX_PAGE_RECORDS};
+    use crate::interface::limits::{MAX_BATCH_OPERATIONS, MAX_PAGE_RECORDS};
     use crate::storage::MemoryStorage;
-    use crate::sync::Arc;
+    use crate::system::sync::Arc;
     use crate::{Entries, KvStore, KvsEngine as _, Mutation, Options};
 
     /// This test needs a large store. The matching keys must come after more records than one page may read, and a

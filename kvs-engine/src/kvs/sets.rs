@@ -8,10 +8,10 @@ use super::mutate::{Path, Writer};
 use super::prefetch::hash_and_prefetch;
 use super::record::Write;
 use super::response::respond_when_visible;
-use crate::completion::Completion;
 use crate::engine::PlainSet;
-use crate::limits::Limits;
-use crate::operation::Outcome;
+use crate::interface::completion::Completion;
+use crate::interface::limits::Limits;
+use crate::interface::operation::Outcome;
 
 /// Implements [`KvsEngine::enqueue_sets`](crate::KvsEngine::enqueue_sets), for a store that accepts writes.
 pub(super) fn enqueue(

@@ -10,8 +10,8 @@ use super::index::PREFETCHED_KEYS;
 use super::prefetch::hash_and_prefetch;
 use super::read::{Lookup, Reader};
 use super::record;
-use crate::database::split;
-use crate::kind::Kind;
+use crate::interface::database::split;
+use crate::interface::kind::Kind;
 
 /// Implements [`KvsEngine::show_values`](crate::KvsEngine::show_values).
 /// The caller passes only keys within the key size limit. A record is durable up to `visible_sequence`.

@@ -15,29 +15,29 @@ use super::headroom::Headroom;
 use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::verify::{Report, collections, online};
 use super::{open, prefetch, sample, scan, sets, show};
-use crate::completion::Completion;
-use crate::database::DatabaseStats;
-use crate::directory::{existing, existing_or_new};
-use crate::draft::{Draft, Effects, Held, KeyPage, Writing};
 use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
-use crate::feed::Feed;
-use crate::kind::Kind;
-use crate::limits::{Limits, MAX_PAGE_KEYS};
+use crate::execution::draft::{Draft, Effects, Held, KeyPage, Writing};
+use crate::execution::feed::Feed;
+use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
+use crate::execution::program::Program;
+use crate::execution::round::Work;
+use crate::execution::step::{Applied, Step, Steps};
+use crate::interface::completion::Completion;
+use crate::interface::database::DatabaseStats;
+use crate::interface::kind::Kind;
+use crate::interface::limits::{Limits, MAX_PAGE_KEYS};
+use crate::interface::operation::{Operation, Outcome};
+use crate::interface::scan::{Page, Scan, TypedPage};
+use crate::interface::stats::Stats;
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::segments::missing::missing_files;
-use crate::moving::{SHARD_KEY, id_in_key, mark_key};
-use crate::operation::{Operation, Outcome};
 use crate::options::Options;
-use crate::program::Program;
-use crate::round::Work;
-use crate::scan::{Page, Scan, TypedPage};
-use crate::stats::Stats;
-use crate::step::{Applied, Step, Steps};
+use crate::storage::directory::{existing, existing_or_new};
 use crate::storage::{Overlay, Storage};
-use crate::sync::{Arc, StdArc};
-use crate::threads::{Handle, Job};
+use crate::system::sync::{Arc, StdArc};
+use crate::system::threads::{Handle, Job};
 
 /// A persistent key-value store: a handle that is cheap to clone. Dropping the last handle closes the store.
 ///
@@ -270,7 +270,7 @@ impl KvStore {
     /// # Errors
     /// As [`read`](Self::read).
     #[doc(hidden)]
-    pub fn ends_at(&self, entry: &crate::scan::Entry) -> Result<Option<u64>> {
+    pub fn ends_at(&self, entry: &crate::interface::scan::Entry) -> Result<Option<u64>> {
         if !self.may_have_field_times() {
             return Ok(entry.expires_at);
         }

@@ -18,20 +18,20 @@ use super::mutate::{PENDING, Writer};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
-use crate::announce::announce;
-use crate::completion::Completion;
-use crate::draft::{Change, Draft, KnownSource, Listed, Paged, Writing};
 use crate::error::{Error, Result};
-use crate::expired_fields::reports_expiry;
-use crate::feed::Event;
-use crate::limits::Limits;
+use crate::execution::announce::announce;
+use crate::execution::draft::{Change, Draft, KnownSource, Listed, Paged, Writing};
+use crate::execution::expired_fields::reports_expiry;
+use crate::execution::feed::Event;
+use crate::execution::round::{Admission, Ran, Round, Work};
+use crate::execution::step::{Applied, Step, Steps};
+use crate::interface::completion::Completion;
+use crate::interface::limits::Limits;
+use crate::interface::operation::Outcome;
+use crate::interface::stats::{Observer, observe};
 use crate::log::commit::run_callback;
-use crate::node_cache::NodeCache;
-use crate::operation::Outcome;
-use crate::round::{Admission, Ran, Round, Work};
-use crate::stats::{Observer, observe};
-use crate::step::{Applied, Step, Steps};
-use crate::sync::{Arc, StdArc};
+use crate::pages::node_cache::NodeCache;
+use crate::system::sync::{Arc, StdArc};
 
 /// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
 /// model tests have no clock.

@@ -8,8 +8,8 @@ use super::index::{Index, PAGE_SPACE};
 use super::location::Location;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
-use crate::sync::Arc;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 #[derive(Default)]
 pub(super) struct Usage {

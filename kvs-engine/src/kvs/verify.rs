@@ -21,7 +21,6 @@ pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
 pub(crate) use segments::check_segments;
 
-use crate::directory::{existing, sorted_names};
 use crate::error::{Error, Result};
 use crate::kvs::backup_list::Contents;
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
@@ -30,6 +29,7 @@ use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{BACKUP_NAME, COLLECTIONS_VERSION, id_of};
 use crate::log::recovery::orphans::{self, Orphan};
+use crate::storage::directory::{existing, sorted_names};
 use crate::storage::{Storage, read_exact_at};
 
 /// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.

@@ -9,7 +9,7 @@ use std::io;
 use crate::error::{Error, is_full};
 use crate::log::preallocation;
 use crate::storage::{Storage, StorageFile, is_not_regular_file};
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// The name of the ballast file. The name mentions only compactions, although removals use the file too. It can't
 /// change, because it is part of the stored format.

@@ -16,12 +16,12 @@ mod waiters;
 use std::path::Path;
 
 use self::core::Core;
-use crate::completion::Slot;
-use crate::directory::existing_or_new;
 use crate::error::{Error, Result};
+use crate::interface::completion::Slot;
 use crate::storage::Storage;
-use crate::sync::{Arc, Lock as _};
-use crate::threads::Handle;
+use crate::storage::directory::existing_or_new;
+use crate::system::sync::{Arc, Lock as _};
+use crate::system::threads::Handle;
 pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
 use waiters::Listener;

@@ -11,7 +11,7 @@ use super::format::frame::{self, Defect, Line, PREFIX_BYTES};
 use super::segments::segment::Segment;
 use crate::error::{Error, Result};
 use crate::storage::read_exact_at;
-use crate::sync::atomic::Ordering;
+use crate::system::sync::atomic::Ordering;
 
 /// The size of an iterator's first read, in bytes. It is twice the distance between entries of the sparse index, so
 /// that finding one entry usually takes one small read.

@@ -73,7 +73,7 @@ mod tests {
     use crate::log::format::name_of;
     use crate::log::segments::segment::Segment;
     use crate::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
-    use crate::sync::Arc;
+    use crate::system::sync::Arc;
 
     #[test]
     fn interrupted_reservation_is_retried() {

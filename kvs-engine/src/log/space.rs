@@ -10,10 +10,10 @@
 
 use super::ballast::{self, Sizes};
 use crate::error::{Error, Result};
-use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
+use crate::system::log_throttle::LogThrottle;
+use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::system::sync::{Arc, Lock as _, Mutex, MutexGuard};
 
 /// The reserve is this fraction of the volume, up to [`MAX_RESERVE_BYTES`].
 const RESERVE_SHARE: u64 = 8;

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use self::entry::{Entry, Parser, write_number};
 pub use self::field_times::FieldTimes;
 use self::node::Node;
-use crate::database::{PAGES, TRASH};
 use crate::error::{Error, Result};
+use crate::interface::database::{PAGES, TRASH};
 
 /// Room for the fields before the roots, in bytes.
 const FIELDS_BYTES: usize = 96;

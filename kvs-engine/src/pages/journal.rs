@@ -12,9 +12,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 pub(crate) use self::diff::diff;
-use crate::head::entry::{Item, Parser, write_number};
-use crate::head::page_map::PageMap;
-use crate::head::{hex_digits, parse_hex};
+use crate::pages::head::entry::{Item, Parser, write_number};
+use crate::pages::head::page_map::PageMap;
+use crate::pages::head::{hex_digits, parse_hex};
 
 /// What a record costs beside its text, in the log and in memory.
 const RECORD_BYTES: usize = 128;

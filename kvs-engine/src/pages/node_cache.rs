@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex};
 
 use self::cached::Totals;
 pub(crate) use self::cached::{Cached, ChangedNodes, Step, Version};
-use crate::journal::Journal;
-use crate::sync::Lock as _;
+use crate::pages::journal::Journal;
+use crate::system::sync::Lock as _;
 
 /// The size of a store's cache by default.
 pub(crate) const DEFAULT_BYTES: usize = 128 * 1024 * 1024;

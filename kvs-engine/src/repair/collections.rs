@@ -5,12 +5,12 @@ use std::collections::HashMap;
 
 use super::loss::{KeyLoss, Loss, Then};
 use super::salvage::Salvage;
-use crate::clock::Clock;
-use crate::database::{OWN, PAGES, TRASH, name_of};
+use crate::collection::ownership::{Ownership, id_of};
 use crate::error::Result;
+use crate::interface::database::{OWN, PAGES, TRASH, name_of};
 use crate::kvs::verify::Finding;
-use crate::ownership::{Ownership, id_of};
 use crate::storage::Storage;
+use crate::system::clock::Clock;
 
 /// Drops the broken and the expired collections, and all pages without an owner. Returns a loss for each broken one.
 pub(super) fn drop_broken(salvage: &mut Salvage, storage: &dyn Storage) -> Result<Vec<Loss>> {

@@ -7,11 +7,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::loss::{KeyLoss, Loss, Then};
-use crate::database::{PAGES, is_internal, name_of};
-use crate::draft::Held;
 use crate::error::{Error, Result};
-use crate::head::parse_hex;
-use crate::kind::Kind;
+use crate::execution::draft::Held;
+use crate::interface::database::{PAGES, is_internal, name_of};
+use crate::interface::kind::Kind;
 use crate::kvs::backup::is_of_group;
 use crate::kvs::record::{self, Part, Text};
 use crate::kvs::verify::{Finding, FindingKind};
@@ -20,6 +19,7 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
+use crate::pages::head::parse_hex;
 use crate::storage::{Storage, StorageFile, read_exact_at};
 
 /// The maximum number of keys that one [`Loss`] lists. If more keys are affected, `Loss::others` is set.

@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::completion::{Completion, Slot};
 use crate::error::{Error, Result};
-use crate::operation::Outcome;
+use crate::interface::completion::{Completion, Slot};
+use crate::interface::operation::Outcome;
+use crate::interface::stats::Observer;
 use crate::options::SyncPolicy;
-use crate::stats::Observer;
-use crate::sync::Lock as _;
+use crate::system::sync::Lock as _;
 
 use super::files::Barrier;
 use super::open::panic_message;

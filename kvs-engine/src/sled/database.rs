@@ -23,20 +23,20 @@ use super::commit::{Queue, Queued};
 use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, FIELD_TIMES_MARKER, GROUPS_MARKER, Marker};
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
-use crate::announce::announce;
 use crate::collection::Trim;
-use crate::completion::Completion;
-use crate::database::{PAGES, TRASH, is_internal, split, stored_key};
-use crate::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
 use crate::error::{Error, Result};
-use crate::feed::Feed;
-use crate::head::has_groups;
-use crate::kind::Kind;
-use crate::operation::{Operation, Outcome};
+use crate::execution::announce::announce;
+use crate::execution::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
+use crate::execution::feed::Feed;
+use crate::execution::program::{Program, run_within_limits};
+use crate::interface::completion::Completion;
+use crate::interface::database::{PAGES, TRASH, is_internal, split, stored_key};
+use crate::interface::kind::Kind;
+use crate::interface::operation::{Operation, Outcome};
+use crate::interface::scan::{PageBuilder, Scan, TypedPage};
+use crate::interface::stats::observe;
 use crate::options::Options;
-use crate::program::{Program, run_within_limits};
-use crate::scan::{PageBuilder, Scan, TypedPage};
-use crate::stats::observe;
+use crate::pages::head::has_groups;
 
 /// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
 /// keys.

@@ -10,8 +10,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::database::{Database, time_of};
-use crate::completion::Completion;
-use crate::operation::Operation;
+use crate::interface::completion::Completion;
+use crate::interface::operation::Operation;
 
 /// The minimum pause after a complete scan of the expiry tree.
 const PAUSE: Duration = Duration::from_secs(1);

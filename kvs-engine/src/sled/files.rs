@@ -23,10 +23,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use crate::directory::sorted_names;
 use crate::error::{Error, Result};
+use crate::storage::directory::sorted_names;
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
-use crate::sync::Lock as _;
+use crate::system::sync::Lock as _;
 
 /// If a file or directory has not been modified for this long, the engine assumes that sled has finished writing it.
 /// The margin is large because sled writes a blob with two or three calls, and modification times are coarse. Their

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard};
 
-use crate::sync::Lock as _;
+use crate::system::sync::Lock as _;
 
 /// Number of shards: at most 64, because a batch collects its shards in a 64-bit mask.
 const SHARDS: usize = 64;

@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::operation::{Condition, Mutation, Outcome};
+use crate::interface::operation::{Condition, Mutation, Outcome};
 use crate::options::SyncPolicy;
 
 /// How long to wait for an expected event. The timeout is generous, because only a failing test reaches it.

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use super::{Storage, StorageFile, usize_of};
-use crate::sync::Lock as _;
+use crate::system::sync::Lock as _;
 use content::Content;
 
 /// The error number of a failing fsync: `EIO`, an input or output error.

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use super::memory::MemoryStorage;
 use super::{Mapped, Storage, StorageFile, read_all, usize_of};
-use crate::sync::Lock as _;
+use crate::system::sync::Lock as _;
 
 /// A directory with changes that stay in memory.
 pub(crate) struct Overlay {

@@ -21,7 +21,7 @@ use rustix::io::{Errno, retry_on_intr};
 use super::names::{check_file_in, not_regular_file, parent_of};
 use super::owner::{create_directory, inherit_owner, is_root_in_foreign, owner_for_new};
 use super::{Mapped, Storage, StorageFile};
-use crate::page_cache;
+use crate::system::page_cache;
 
 /// The file that is locked while a process uses the directory.
 const LOCK_NAME: &str = "LOCK";

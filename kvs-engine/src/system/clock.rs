@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::sync::StdArc;
+use crate::system::sync::StdArc;
 
 /// A smaller lead over the machine's clock is ignored, because time also passes between reading the two clocks.
 const MIN_LEAD_MS: u64 = 1_000;

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::sync::{Lock as _, Mutex};
+use crate::system::sync::{Lock as _, Mutex};
 
 /// The minimum time between two log lines about the same kind of event.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -6,8 +6,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::error::{Error, Result};
-use crate::sync::thread::{self, JoinHandle};
-use crate::sync::{Arc, Lock as _, Mutex, OnceLock};
+use crate::system::sync::thread::{self, JoinHandle};
+use crate::system::sync::{Arc, Lock as _, Mutex, OnceLock};
 
 /// The name of a thread, and its function.
 pub(crate) type Job<C> = (&'static str, fn(&C));

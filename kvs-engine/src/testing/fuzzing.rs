@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
 use crate::kvs::checkpoint;
 use crate::kvs::index::{HashKey, Index};
 use crate::kvs::record::{self, Element, Elements, Text, Write};

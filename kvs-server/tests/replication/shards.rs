@@ -105,7 +105,7 @@ fn a_full_target_aborts_the_move_and_nothing_is_lost() {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_released_store_keeps_all_its_data_through_three_shards() {
-    let (store, fixture) = (Store::new(1, None), "../kvs-engine/tests/fixtures/release-a4c32e31");
+    let (store, fixture) = (Store::new(1, None), "../tests/engine/fixtures/release-a4c32e31");
     let copied = Command::new("cp")
         .arg("-r")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture))

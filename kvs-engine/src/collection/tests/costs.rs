@@ -2,9 +2,9 @@
 
 use super::store::{KEY, Store};
 use crate::collection::{Hash, List, Set, SortedSet, Stream};
-use crate::database::{PAGES, TRASH};
-use crate::draft::Draft;
 use crate::error::Result;
+use crate::execution::draft::Draft;
+use crate::interface::database::{PAGES, TRASH};
 
 const SAMPLES: u32 = 200;
 /// The promised limit for the bytes that an operation adds to the log. The framing of records needs a part of it.

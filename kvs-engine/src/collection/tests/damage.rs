@@ -2,12 +2,12 @@
 
 use super::store::{KEY, Store};
 use crate::collection::{Hash, List, SortedSet, Stream, Sweep, copy};
-use crate::database::{PAGES, TRASH};
-use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::page_key;
-use crate::kind::Kind;
-use crate::program::Program as _;
+use crate::execution::draft::{Draft, Held};
+use crate::execution::program::Program as _;
+use crate::interface::database::{PAGES, TRASH};
+use crate::interface::kind::Kind;
+use crate::pages::head::page_key;
 
 const KINDS: [Kind; 4] = [Kind::Hash, Kind::List, Kind::SortedSet, Kind::Stream];
 const ELEMENTS: u32 = 12;

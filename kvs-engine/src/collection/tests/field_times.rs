@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::store::{KEY, Store};
 use crate::collection::{ExpiryChange, Hash, TRIMMED_FIELDS, Trim, copy, rename};
-use crate::draft::Draft;
 use crate::error::{Error, Result};
-use crate::limits::ProgramLimits;
-use crate::moving::{id_in_head, id_in_key};
-use crate::operation::ExpiryCondition::Always;
-use crate::operation::Outcome;
-use crate::program::Program as _;
+use crate::execution::draft::Draft;
+use crate::execution::moving::{id_in_head, id_in_key};
+use crate::execution::program::Program as _;
+use crate::interface::limits::ProgramLimits;
+use crate::interface::operation::ExpiryCondition::Always;
+use crate::interface::operation::Outcome;
 
 /// The value and the time of each field.
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::store::{KEY, Store};
 use crate::collection::{Consumer, Group, Pending, Stream, copy, estimate_bytes};
-use crate::database::PAGES;
+use crate::interface::database::PAGES;
 
 /// Some names begin like others, and one needs a page of its own.
 fn names() -> [Vec<u8>; 4] {

@@ -2,11 +2,11 @@
 
 use super::store::{KEY, Store};
 use crate::collection::{Hash, List, Retire, SortedSet, Sweep, copy, rename};
-use crate::database::{PAGES, TRASH};
-use crate::draft::{Draft, Writing, version_of};
 use crate::error::{Error, Result};
-use crate::head::trash_of;
-use crate::program::Program as _;
+use crate::execution::draft::{Draft, Writing, version_of};
+use crate::execution::program::Program as _;
+use crate::interface::database::{PAGES, TRASH};
+use crate::pages::head::trash_of;
 
 const ELEMENTS: u32 = 10_000;
 const CACHE_BYTES: usize = 16 << 20;

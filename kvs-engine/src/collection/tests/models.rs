@@ -6,10 +6,10 @@ use std::ops::Range;
 
 use super::store::{KEY, Store};
 use crate::collection::{Hash, List, Retire, Set, SortedSet, Stream, copy, rename};
-use crate::draft::{Draft, Writing};
 use crate::error::{Error, Result};
-use crate::head::Head;
-use crate::program::Program as _;
+use crate::execution::draft::{Draft, Writing};
+use crate::execution::program::Program as _;
+use crate::pages::head::Head;
 
 const UNDONE: Error = Error::WrongValue { reason: "undone" };
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::collection::{Sweep, page_keys};
-use crate::database::{PAGES, TRASH};
-use crate::draft::{Draft, Held, Writing};
 use crate::error::Result;
-use crate::kind::Kind;
-use crate::limits::Limits;
-use crate::node_cache::NodeCache;
-use crate::program::Program as _;
+use crate::execution::draft::{Draft, Held, Writing};
+use crate::execution::program::Program as _;
+use crate::interface::database::{PAGES, TRASH};
+use crate::interface::kind::Kind;
+use crate::interface::limits::Limits;
+use crate::pages::node_cache::NodeCache;
 
 pub(super) const KEY: &[u8] = b"key";
 

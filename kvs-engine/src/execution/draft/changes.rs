@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::content::{Content, ContentChange};
-use crate::database::is_internal;
-use crate::head::node::Node;
-use crate::head::page_map::PageMap;
+use crate::interface::database::is_internal;
+use crate::pages::head::node::Node;
+use crate::pages::head::page_map::PageMap;
 
 /// About the length of a page's key.
 const PAGE_KEY_BYTES: usize = 46;
@@ -206,8 +206,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::draft::source::Held;
-    use crate::head::entry::{Entry, Item};
+    use crate::execution::draft::source::Held;
+    use crate::pages::head::entry::{Entry, Item};
 
     /// The length of the value of each key.
     type Model = BTreeMap<u8, usize>;

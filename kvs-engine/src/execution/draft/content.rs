@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use super::source::Held;
-use crate::head::Head;
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
+use crate::pages::head::Head;
 
 /// A key and its new content; `None` removes the key.
 pub(crate) type ContentChange = (Vec<u8>, Option<Content>);

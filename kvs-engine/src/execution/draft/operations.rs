@@ -5,8 +5,8 @@
 
 use super::{Draft, Held, decimal, version_of};
 use crate::error::{Error, Result};
-use crate::head::parse_integer;
-use crate::operation::{Action, Expected, Expiry, Mutation, Operation, Outcome};
+use crate::interface::operation::{Action, Expected, Expiry, Mutation, Operation, Outcome};
+use crate::pages::head::parse_integer;
 
 impl Draft<'_> {
     /// Applies an operation whose keys and values are within the limits. An operation that fails changes nothing.

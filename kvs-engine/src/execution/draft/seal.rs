@@ -12,11 +12,11 @@ use super::changes::{Changes, Nodes};
 use super::content::{Collection, Content, ContentChange};
 use super::source::{Change, Held, Source};
 use super::trees::{Open, Trees, Writing};
-use crate::head::node::Node;
-use crate::head::{journal_key, page_key};
-use crate::journal::{Chain, diff, write_part};
-use crate::node_cache::{ChangedNodes, NodeCache, Shared, Step, Version};
-use crate::sync::Lock as _;
+use crate::pages::head::node::Node;
+use crate::pages::head::{journal_key, page_key};
+use crate::pages::journal::{Chain, diff, write_part};
+use crate::pages::node_cache::{ChangedNodes, NodeCache, Shared, Step, Version};
+use crate::system::sync::Lock as _;
 
 /// The size of a journal, which bounds the time to load it.
 const MAX_JOURNAL_BYTES: usize = 16 * 1024 * 1024;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use crate::error::{Error, Result};
-use crate::head::field_times::{self, FieldTimes};
-use crate::kind::Kind;
-use crate::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
+use crate::interface::kind::Kind;
+use crate::interface::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
+use crate::pages::head::field_times::{self, FieldTimes};
 
 /// The value and expiry of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]

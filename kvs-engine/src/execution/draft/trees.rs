@@ -10,11 +10,11 @@ use std::sync::{Arc, MutexGuard};
 
 use super::source::Source;
 use crate::error::Error;
-use crate::head::node::Node;
-use crate::head::{Head, damaged, journal_key, page_key, parse_page};
-use crate::journal::Journal;
-use crate::node_cache::{Cached, NodeCache, Shared, Version};
-use crate::sync::Lock as _;
+use crate::pages::head::node::Node;
+use crate::pages::head::{Head, damaged, journal_key, page_key, parse_page};
+use crate::pages::journal::Journal;
+use crate::pages::node_cache::{Cached, NodeCache, Shared, Version};
+use crate::system::sync::Lock as _;
 
 /// The size of the cache of a draft that shares none. It holds the upper levels of a round's trees.
 const OWN_CACHE_BYTES: usize = 2 * 1024 * 1024;
@@ -95,7 +95,7 @@ impl Trees {
         }
         let chain = cached.journal().chain(page).cloned();
         drop(cached);
-        crate::deadline::check()?;
+        crate::system::deadline::check()?;
         let Some(mut text) = source.read(&page_key(id, page), true)?.map(|held| held.value) else { return Ok(None) };
         if chain.is_some_and(|chain| chain.apply(&mut text).is_none()) {
             return Err(damaged(id, &format!("page {page} does not match its patches")).into());
@@ -124,7 +124,7 @@ fn load(source: &mut dyn Source, cache: &NodeCache, id: u128, numbers: Range<u64
     while let first = journal.numbers().end
         && first < numbers.end
     {
-        crate::deadline::check_unlimited()?;
+        crate::system::deadline::check_unlimited()?;
         let keys: Vec<_> = (first..numbers.end.min(first + READ_AHEAD_RECORDS)).map(|it| journal_key(id, it)).collect();
         (cache.read_ahead)(&keys);
         for (key, number) in keys.iter().zip(first..) {

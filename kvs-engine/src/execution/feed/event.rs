@@ -1,6 +1,6 @@
 //! Defines `Event`, which is what a feed reports.
 
-use crate::draft::Held;
+use crate::execution::draft::Held;
 
 /// A change or a message.
 #[derive(Debug, Clone, PartialEq, Eq)]

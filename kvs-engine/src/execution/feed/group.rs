@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub enum Subject {
     /// The channel with this name.
-    Channel(#[serde(with = "crate::text")] Vec<u8>),
+    Channel(#[serde(with = "crate::interface::text")] Vec<u8>),
     /// The channels that match this pattern.
-    Pattern(#[serde(with = "crate::text")] Vec<u8>),
+    Pattern(#[serde(with = "crate::interface::text")] Vec<u8>),
 }
 
 impl Subject {

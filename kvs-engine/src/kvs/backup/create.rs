@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use super::Backup;
-use crate::directory::{check_empty, lock_to_write};
 use crate::error::{Error, Result};
 use crate::kvs::backup_list::{Contents, FileEntry};
 use crate::kvs::verify::Report;
@@ -16,8 +15,9 @@ use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed, SegmentEntry
 use crate::log::format::{BACKUP_NAME, name_of};
 use crate::log::segments::holds::Hold;
 use crate::log::segments::snapshot::{Part, Snapshot};
+use crate::storage::directory::{check_empty, lock_to_write};
 use crate::storage::{Storage, StorageFile, read_all, write_all_at};
-use crate::sync::StdArc;
+use crate::system::sync::StdArc;
 
 /// How the segments reach the target.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use crate::kvs::response::StoreLog;
 use crate::log::format::{id_of, name_of};
 use crate::log::segments::holds::Hold;
 use crate::storage::{MemoryStorage, Storage as _, read_exact_at};
-use crate::sync::StdArc;
+use crate::system::sync::StdArc;
 
 /// A verified backup that can be read once.
 pub struct Outgoing {

@@ -14,12 +14,12 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::directory::{check_empty, existing, lock_to_read, lock_to_write, new_copy_of};
 use crate::error::{Error, Result};
 use crate::kvs::backup_list::{Contents, FileEntry};
 use crate::kvs::verify::{self, Report};
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME};
 use crate::log::format::{BACKUP_NAME, id_of};
+use crate::storage::directory::{check_empty, existing, lock_to_read, lock_to_write, new_copy_of};
 use crate::storage::{Storage, write_all_at};
 
 /// The result of restoring a backup.

@@ -24,6 +24,7 @@ use super::scheduler::CheckpointScheduler;
 use super::writer::Writer;
 use super::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::error::{Error, Result};
+use crate::interface::stats::microseconds;
 use crate::kvs::background::Background;
 use crate::kvs::index::{Index, SHARDS, shards_of};
 use crate::kvs::location::Location;
@@ -31,10 +32,9 @@ use crate::kvs::rate_limiter::RateLimiter;
 use crate::kvs::response::StoreLog;
 use crate::kvs::usage::Usage;
 use crate::options::Options;
-use crate::stats::microseconds;
 use crate::storage::{StorageFile, remove_if_exists};
-use crate::sync::atomic::{AtomicU64, Ordering};
-use crate::sync::{Arc, Lock as _, Mutex};
+use crate::system::sync::atomic::{AtomicU64, Ordering};
+use crate::system::sync::{Arc, Lock as _, Mutex};
 
 /// At a clean shutdown, no checkpoint is written if the log has grown by fewer bytes than this. Replaying so few bytes
 /// takes only a few milliseconds.

@@ -1,6 +1,6 @@
 //! `CheckpointScheduler` decides when the next part of the checkpoint (a full checkpoint or a delta) is due.
 
-use crate::sync::atomic::{AtomicU64, Ordering};
+use crate::system::sync::atomic::{AtomicU64, Ordering};
 
 /// A checkpoint write is due only after the log has grown by at least `full checkpoint size / GROWTH_DIVISOR` bytes. So
 /// a large store writes checkpoints less often. This saves work, because even a delta requires a search of the whole

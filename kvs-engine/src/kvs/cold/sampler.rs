@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::stats::microseconds;
+use crate::interface::stats::microseconds;
 
 /// The shortest time between two samples. If the samples counted requests, a burst of cold requests would block its
 /// thread for that many reads.

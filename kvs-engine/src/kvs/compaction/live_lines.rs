@@ -6,7 +6,7 @@
 
 use crate::kvs::index::Index;
 use crate::log::segments::segment::Segment;
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// A lookup with its hash takes longer than passing this many index entries.
 const ENTRIES_PER_LOOKUP: u64 = 32;

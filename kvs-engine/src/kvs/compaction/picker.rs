@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::log::format::MAX_FILE_BYTES;
 use crate::log::format::header::MAX_HEADER_BYTES;
 use crate::log::segments::segment::Segment;
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// One compaction step reads at most `MAX_INPUT_SEGMENTS * segment_bytes` bytes of input.
 const MAX_INPUT_SEGMENTS: u64 = 16;
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
     use crate::log::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
-    use crate::sync::atomic::Ordering;
+    use crate::system::sync::atomic::Ordering;
 
     #[test]
     fn segments_are_chosen_while_writers_change_their_live_bytes() {

@@ -39,8 +39,8 @@ use crate::log::format::manifest::Sealed;
 use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
 use crate::storage::write_all_at;
-use crate::sync::Arc;
-use crate::sync::atomic::Ordering;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::Ordering;
 
 /// The output buffer is written when it has this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;

@@ -13,7 +13,7 @@
 
 use super::key_hash::KeyHash;
 use crate::kvs::location::Location;
-use crate::prefetch::Span;
+use crate::system::prefetch::Span;
 
 /// The smallest number of home slots of a table that is not empty.
 const MIN_HOMES: usize = 8;

@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::head::field_times::{self, FieldTimes};
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
+use crate::pages::head::field_times::{self, FieldTimes};
 
 /// The prefix of a batch's record.
 pub(crate) const BEFORE_BATCH: &[u8] = br#"{"batch":["#;

@@ -1,28 +1,28 @@
 //! Verifies the trees of all collections, and finds the pages that nothing refers to. The records must be intact.
-//! [Marked](crate::moving) collections are left out.
+//! [Marked](crate::execution::moving) collections are left out.
 
 use std::collections::HashSet;
 use std::ops::Range;
 use std::path::Path;
 
 use super::finding::{Finding, FindingKind, Report};
-use crate::clock::Clock;
-use crate::database::{OWN, name_of};
-use crate::draft::Held;
+use crate::collection::ownership::{Ownership, damage_of};
 use crate::error::{Error, Result};
-use crate::kind::Kind;
+use crate::execution::draft::Held;
+use crate::execution::moving::{id_in_head, id_in_key, mark_key};
+use crate::interface::database::{OWN, name_of};
+use crate::interface::kind::Kind;
+use crate::interface::scan::Scan;
 use crate::kvs::checkpoint::CHECKPOINT_NAME;
 use crate::kvs::core::{Access, Core};
 use crate::kvs::index::{PAGE_SPACE, TRASH_SPACE};
 use crate::kvs::{open, scan};
 use crate::log::format::id_of;
 use crate::log::format::manifest::MANIFEST_NAME;
-use crate::moving::{id_in_head, id_in_key, mark_key};
 use crate::options::Options;
-use crate::ownership::{Ownership, damage_of};
-use crate::scan::Scan;
 use crate::storage::{Overlay, Storage};
-use crate::sync::Arc;
+use crate::system::clock::Clock;
+use crate::system::sync::Arc;
 
 /// Checks a store whose directory the caller has locked. Changes no file.
 pub(super) fn check_closed(storage: &dyn Storage, names: &[String], report: &mut Report) -> Result<()> {

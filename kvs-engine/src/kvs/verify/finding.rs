@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Serialize, Serializer};
 
-use crate::database::name_of;
 use crate::error::{Error, Result};
-use crate::kind::Kind;
+use crate::interface::database::name_of;
+use crate::interface::kind::Kind;
 
 /// The maximum number of findings in a report. Damage beyond this limit is counted but not listed, to limit memory.
 pub const MAX_FINDINGS: usize = 10_000;

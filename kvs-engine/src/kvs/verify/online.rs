@@ -6,12 +6,12 @@
 use super::finding::Report;
 use super::read_manifest;
 use super::segments::{check_durable_prefix, check_sealed};
-use crate::directory::sorted_names;
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::format::header::header_bytes_of;
 use crate::log::format::manifest::{Holds, Sealed};
 use crate::log::segments::snapshot::{Part, Snapshot};
+use crate::storage::directory::sorted_names;
 use crate::storage::read_all;
 
 /// Checks the manifest and all segments. The caller holds the lock of the log's directory.

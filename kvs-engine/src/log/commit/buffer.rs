@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 use crate::log::format::frame;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::options::SyncPolicy;
-use crate::sync::Arc;
-use crate::sync::atomic::{AtomicU64, Ordering};
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::{AtomicU64, Ordering};
 
 /// The largest buffer that is kept for the next group, in bytes: nearly every group is smaller.
 const MAX_SPARE_BYTES: usize = 512 * 1024;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::buffer::WriteBuffer;
 use super::policy::{CommitPolicy, Delay};
 use crate::options::SyncPolicy;
-use crate::sync::{Condvar, Lock as _, Mutex, MutexGuard, PoisonError, thread};
+use crate::system::sync::{Condvar, Lock as _, Mutex, MutexGuard, PoisonError, thread};
 
 /// The shortest wait of the commit thread between two checks, so that it does not spin while another thread writes.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);

@@ -10,12 +10,12 @@ use std::time::Instant;
 
 use super::buffer::CommitBatch;
 use crate::error::is_full;
+use crate::interface::stats::{Observer, observe};
 use crate::log::segments::segment::Segment;
 use crate::log::space::SpaceManager;
-use crate::stats::{Observer, observe};
 use crate::storage::{Storage, write_all_at};
-use crate::sync::Arc;
-use crate::sync::atomic::{AtomicU64, Ordering};
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) struct GroupWriter {
     storage: Arc<dyn Storage>,

@@ -4,9 +4,8 @@
 use super::options::{Entry, LogOptions, ReadLimits};
 use super::sparse_index::SparseIndex;
 use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
-use crate::directory::lock_to_write;
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::interface::limits;
 use crate::log::Log;
 use crate::log::format::frame::{self, Line};
 use crate::log::format::group;
@@ -17,9 +16,10 @@ use crate::log::recovery::open::open;
 use crate::log::recovery::read_or_create;
 use crate::log::space::Purpose;
 use crate::storage::Storage;
-use crate::sync::atomic::{AtomicBool, Ordering};
-use crate::sync::{Arc, Lock as _, Mutex, PoisonError};
-use crate::threads::{Job, Service};
+use crate::storage::directory::lock_to_write;
+use crate::system::sync::atomic::{AtomicBool, Ordering};
+use crate::system::sync::{Arc, Lock as _, Mutex, PoisonError};
+use crate::system::threads::{Job, Service};
 
 /// State shared by handles and threads.
 pub(super) struct Core {

@@ -1,10 +1,10 @@
 //! Defines the options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
 
 use crate::error::Result;
-use crate::limits::{self, DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
+use crate::interface::limits::{self, DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
+use crate::interface::stats::{NoObserver, Observer};
 use crate::options::{Options, SyncPolicy};
-use crate::stats::{NoObserver, Observer};
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// The allowed segment sizes, in bytes. The minimum leaves room for a header and a few entries. The maximum exists
 /// because recovery must hold a whole segment in memory.

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use crate::log::lines::Position;
 use crate::log::segments::segment::Segment;
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// The minimum distance between two indexed lines, in bytes. At this distance, the index needs 16 bytes of memory for
 /// each 4 KiB of log.

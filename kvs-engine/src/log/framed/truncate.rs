@@ -33,7 +33,7 @@ use crate::log::lines::{Lines, Position};
 use crate::log::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::write_all_at;
-use crate::sync::{Arc, Lock as _};
+use crate::system::sync::{Arc, Lock as _};
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;

@@ -5,10 +5,10 @@
 //! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
 
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::interface::limits;
 use crate::log::commit::{Waiter, run_callback};
-use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
+use crate::system::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use crate::system::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// The maximum number of `SequenceWaiter`s. Each waiter takes memory until its sequence number is durable.
 const MAX_SEQUENCE_WAITERS: usize = 100_000;

@@ -15,8 +15,8 @@ use crate::log::format::name_of;
 use crate::log::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::Storage;
-use crate::sync::Arc;
-use crate::sync::atomic::AtomicU64;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::AtomicU64;
 
 /// Chooses or creates the active segment, seals the other unsealed ones, and writes the new manifest. Afterwards,
 /// `manifest.durable` is the last sequence of the log.

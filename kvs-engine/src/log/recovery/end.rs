@@ -8,8 +8,8 @@ use super::scan::{Found, Verdict, first_verdict};
 use crate::error::{Error, Result};
 use crate::log::format::frame;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest};
-use crate::parallel;
 use crate::storage::write_all_at;
+use crate::system::parallel;
 
 /// The number of records in one task, when several threads visit an unsealed segment in parallel.
 const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;

@@ -23,8 +23,8 @@ use crate::log::segments::table::SegmentTable;
 use crate::log::space::SpaceManager;
 use crate::options::Options;
 use crate::storage::Storage;
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Mutex};
+use crate::system::sync::atomic::AtomicU64;
+use crate::system::sync::{Arc, Mutex};
 
 /// Opens the log in a directory; returns the log and the number of torn bytes that were cut off. Calls `visit` with
 /// every record that the checkpoint `known` does not cover. With one reader thread, segments are visited in numeric

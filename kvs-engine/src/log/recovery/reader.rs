@@ -13,9 +13,9 @@ use crate::log::format::manifest::{Manifest, Sealed};
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
 use crate::log::segments::used::read_used;
-use crate::parallel;
 use crate::storage::{Storage, read_exact_at};
-use crate::sync::Arc;
+use crate::system::parallel;
+use crate::system::sync::Arc;
 
 /// A callback that receives all records except the lines that announce a group. Each call passes a batch of records
 /// from one segment, and a table of all listed segments.

@@ -11,7 +11,7 @@ use std::sync::Weak;
 use super::segment::Segment;
 use super::table::SegmentTable;
 use crate::error::{Error, Result};
-use crate::sync::{Arc, Lock as _, Mutex, StdArc};
+use crate::system::sync::{Arc, Lock as _, Mutex, StdArc};
 
 /// The holds of all copies. The lock is never held across I/O, and no other lock is taken under it.
 #[derive(Default)]

@@ -11,8 +11,8 @@ use super::segment::Segment;
 use crate::log::format::manifest::MANIFEST_NAME;
 use crate::log::format::name_of;
 use crate::storage::{Storage, length_by_name};
-use crate::sync::Lock as _;
-use crate::sync::atomic::Ordering;
+use crate::system::sync::Lock as _;
+use crate::system::sync::atomic::Ordering;
 
 /// Checks the files that the next open needs, and returns those that are missing, replaced or truncated. Skips a file
 /// if checking it fails with an I/O error.

@@ -18,7 +18,7 @@ use std::io;
 use super::segment::Segment;
 use crate::log::format::name_of;
 use crate::storage::Storage;
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 /// Renames an obsolete file and writes the header of a new segment to it. If that is not possible, deletes the file.
 pub(super) fn reuse(storage: &dyn Storage, log: &str, mut old: Arc<Segment>, id: u64) -> Option<Segment> {

@@ -19,8 +19,8 @@ use crate::log::format::manifest::Sealed;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, name_of};
 use crate::log::preallocation::{Preallocation, zero};
 use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
-use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use crate::sync::{Arc, Lock as _, Mutex, OnceLock};
+use crate::system::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use crate::system::sync::{Arc, Lock as _, Mutex, OnceLock};
 
 /// The maximum number of existing file names that `create_next` skips. The limit prevents an endless loop if a faulty
 /// disk reports every name as taken.

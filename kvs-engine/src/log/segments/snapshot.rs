@@ -9,8 +9,8 @@
 use super::SegmentManager;
 use super::segment::Segment;
 use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
-use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, Lock as _};
+use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, Lock as _};
 
 /// The segments of a log at one moment.
 pub(crate) struct Snapshot {

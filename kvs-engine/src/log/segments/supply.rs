@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::segment::{Segment, Unsealed};
 use crate::error::{Error, Result};
-use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
+use crate::system::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
 /// How often the idle segment thread checks for free space and for a removed directory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

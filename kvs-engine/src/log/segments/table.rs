@@ -4,7 +4,7 @@
 //! Invariants: as long as the index refers to a slot, the slot holds the same segment; a view needs no lock.
 
 use super::segment::Segment;
-use crate::sync::{Arc, StdArc};
+use crate::system::sync::{Arc, StdArc};
 
 /// A free slot is reused only after the table has grown to this many slots. This delays reuse, so that a reader with a
 /// stale index entry does not find a different segment in the slot.

@@ -15,9 +15,9 @@ use crate::log::recovery::reader::Opening;
 use crate::log::recovery::scan::{self, End};
 use crate::log::segments::table::SegmentTable;
 use crate::log::{FramedLog, LogOptions};
-use crate::parallel;
 use crate::storage::{MemoryStorage, SECTOR_BYTES};
-use crate::sync::Arc;
+use crate::system::parallel;
+use crate::system::sync::Arc;
 
 /// The size of the log, in bytes.
 const LOG_BYTES: usize = 1024 * 1024;

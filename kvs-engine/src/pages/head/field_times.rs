@@ -2,7 +2,7 @@
 //! trim and when it ends, without parsing the rest of the head.
 
 use super::entry::{Parser, write_number};
-use crate::kind::Kind;
+use crate::interface::kind::Kind;
 
 /// When the fields of a hash expire, in milliseconds since 1970. The text is `@<first>-<last>,`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::write_patch;
-use crate::head::node::Node;
+use crate::pages::head::node::Node;
 
 /// After this many removed and added entries without an equal pair, one patch covers the rest of the node.
 const MAX_DISTANCE: usize = 8;
@@ -95,8 +95,8 @@ fn equal_until<const BYTES: usize>(one: &[u8], other: &[u8], start: usize) -> us
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::head::entry::{Entry, Item, Parser};
-    use crate::journal::{Journal, write_part};
+    use crate::pages::head::entry::{Entry, Item, Parser};
+    use crate::pages::journal::{Journal, write_part};
 
     fn patches_of(old: &str, new: &str) -> Option<String> {
         let ([old, new], mut patches) = ([old, new].map(|text| Node::parse(&mut Parser(text.as_bytes()))), Vec::new());

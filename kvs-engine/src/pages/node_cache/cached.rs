@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::head::Head;
-use crate::head::node::Node;
-use crate::head::page_map::PageMap;
-use crate::journal::Journal;
+use crate::pages::head::Head;
+use crate::pages::head::node::Node;
+use crate::pages::head::page_map::PageMap;
+use crate::pages::journal::Journal;
 
 /// A collection is *busy* after this many rounds that have changed it, each soon after the one before.
 const BUSY_ROUNDS: u32 = 4;

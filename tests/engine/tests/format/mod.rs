@@ -1,7 +1,7 @@
 //! Tests that data in old formats can be opened, and that the files match FORMAT.md.
 //!
 //! To add a format, raise its version and write its fixture with
-//! `KVS_FIXTURE_FOLDER=kvs-engine/tests/fixtures/format-N cargo test --test engine
+//! `KVS_FIXTURE_FOLDER=tests/engine/fixtures/format-N cargo test --test engine
 //! -- --ignored format::`. Then add a line to `upgrade.rs`.
 //!
 //! The name of the fixture's directory determines what the command generates:

@@ -36,7 +36,7 @@ const FORMATS: &[(&str, u32)] = &[
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../kvs-engine/tests/fixtures").join(format)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(format)
 }
 
 /// The fixtures with a checkpoint, each with the version of its checkpoint.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::put_empty;
 use crate::engine::KvsEngine;
+use crate::interface::operation::Mutation;
 use crate::kvs::KvStore;
 use crate::kvs::checkpoint::writer::Writer;
 use crate::kvs::checkpoint::{CHECKPOINT_NAME, Covered, Unusable, read};
@@ -16,7 +17,6 @@ use crate::log::format::header::header_line;
 use crate::log::format::manifest::{Holds, Manifest, Sealed, SegmentEntry};
 use crate::log::format::{FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, name_of};
 use crate::log::recovery::test_manifest;
-use crate::operation::Mutation;
 use crate::options::Options;
 use crate::storage::{MemoryStorage, Storage, write_all_at};
 

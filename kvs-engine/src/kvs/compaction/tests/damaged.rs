@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use crate::kvs::compaction::picker::DAMAGE_RETRY;
 use crate::log::segments::segment::Segment;
 use crate::storage::MemoryStorage;
-use crate::sync::Arc;
-use crate::sync::atomic::Ordering;
+use crate::system::sync::Arc;
+use crate::system::sync::atomic::Ordering;
 use crate::{KvStore, KvsEngine as _, Options};
 
 #[test]

@@ -10,7 +10,7 @@ use crate::kvs::KvStore;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
 use crate::storage::read_all;
-use crate::sync::Arc;
+use crate::system::sync::Arc;
 
 const KEYS: u32 = 200;
 

@@ -1,0 +1,11 @@
+//! Runs requests on a draft of a store, in rounds, and reports their effects. Every engine uses this layer.
+
+pub(crate) mod announce;
+pub mod cache;
+pub(crate) mod draft;
+pub mod expired_fields;
+pub mod feed;
+pub mod moving;
+pub(crate) mod program;
+pub(crate) mod round;
+pub(crate) mod step;
