@@ -1,4 +1,4 @@
-# Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
+# Each target runs a script in scripts, tests/bin or tests/checks. The comment at the top of the script describes it.
 .PHONY: help run stop dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields soak bench-metrics bench-client dashboards screenshot
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
@@ -36,7 +36,7 @@ scale: ## measures the latency and memory of one operator with a thousand stores
 torture-alerts: ## injects faults into real servers and checks that Prometheus raises the expected alerts
 	@tests/bin/torture-alerts
 verify: ## checks formatting, lints, docs, dependency rules and generated files; changes no files
-	@tests/bin/verify
+	@tests/checks/verify
 fix: ## fixes formatting and simple lints, and updates generated files
 	@scripts/fix
 bench-engine: ## compares the engine with sled, fjall, redb, heed and RocksDB; pass flags as FLAGS="--quick"

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The functions that the scripts here and in tests/bin share: paths, locks, and steps that show their progress.
+# The functions that the scripts here, in tests/bin and in tests/checks share: paths, locks, and steps that show their progress.
 #
 # Invariants:
 #   * a step's output goes to a log file; the terminal shows its title, duration and progress;
@@ -17,7 +17,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"
 script=$(basename "$0")
 # The command for users, relative to the top of the checkout.
-if [ -e "scripts/$script" ]; then self=scripts/$script; else self=tests/bin/$script; fi
+for self in {scripts,tests/checks,tests/bin}/"$script"; do [ ! -e "$self" ] || break; done
 self+=${*:+ $*}
 home=${HOME:-/root}
 # A new root shell does not have the installation directories of the two toolchains in its path.
@@ -51,7 +51,7 @@ if [ -e .cluster/logs ] && [ ! -w .cluster/logs ]; then
   exit 1
 fi
 mkdir -p "$logs"
-# Both users and tests/bin/report.sh read the logs.
+# Both users and tests/lib/report.sh read the logs.
 export CARGO_TERM_COLOR=never
 
 keep_going=no

@@ -24,7 +24,7 @@ side_by_side() { # flags of the test runner
   tr '\t\n' '\0\0' | xargs --null --max-procs 3 --max-args 2 --no-run-if-empty bash -c '
     output=$(cd "${@: -2:1}" && "$0" "${@: -1}" "${@:1:$#-2}" 2>&1) && status=0 || status=1
     printf "     Running %s\n%s\n" "${@: -1}" "$output"
-    exit $status' "$root/tests/bin/with-open-files" "$@"
+    exit $status' "$root/tests/lib/with-open-files" "$@"
 }
 
 # Runs the tests of a plain `cargo test`. Their stores are in memory if there is room, because each store fills its
