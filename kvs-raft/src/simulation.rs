@@ -1,8 +1,8 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
 //! results, that pipelined requests keep their order, and that programs are atomic.
 //!
-//! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --lib simulation`
-//! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
+//! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --workspace --lib
+//! simulation` repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
 mod archive;
 pub(crate) mod bank;

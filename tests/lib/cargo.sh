@@ -38,17 +38,17 @@ default_tests() (
     # One test runs a program as another user.
     chmod 755 "$TMPDIR"
   fi
-  status=0
-  side_by_side <"$test_programs" || status=$?
-  cargo test --locked --doc || status=$?
-  exit $status
+  side_by_side <"$test_programs"
 )
 
-# Runs the tests of the packages that a plain `cargo test` leaves out.
-further_tests() { grep -P '/(kvs-monitoring|tests/e2e|tests/torture)\t' "$test_programs" | side_by_side; }
+# Runs the tests of the packages that a plain `cargo test` leaves out, and the examples in comments.
+further_tests() {
+  grep -P '/(kvs-engine|kvs-monitoring|kvs-raft|tests/e2e|tests/torture)\t' "$test_programs" | side_by_side
+  cargo test --locked --workspace --doc
+}
 
 # Prints the functions that are marked `#[ignore = "REASON"]` with a reason that begins with this pattern.
-marked() { grep -rhE -A 1 --include '*.rs' "^ *#\[ignore = \"$1" kvs-* tests/{engine,load,torture} | sed -n 's/.*fn \(\w*\)(.*/\1/p'; }
+marked() { grep -rhE -A 1 --include '*.rs' "^ *#\[ignore = \"$1" kvs-* tests/{engine,load,raft,torture} | sed -n 's/.*fn \(\w*\)(.*/\1/p'; }
 
 # Runs the tests that `marked` prints.
 ignored_tests() { # pattern, flags of the test runner
