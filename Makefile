@@ -1,12 +1,14 @@
 # Each target runs a script in scripts, tests/bin or tests/checks. The comment at the top of the script describes it.
-.PHONY: help run stop dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields soak bench-metrics bench-client dashboards screenshot
+.PHONY: help run stop images dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields soak bench-metrics bench-client dashboards screenshot
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root; MEMBERS=3 starts three members with an archive
 	@scripts/run
 stop: ## stops everything that `run` started, and keeps the data
 	@scripts/run stop
-dist: ## writes packages, images, charts and manifests into dist/; optional: REGISTRY, DOWNLOAD_URL, SOURCE_URL
+images: ## builds unoptimized images for trying the store in your own cluster
+	@scripts/images quick
+dist: ## writes the optimized packages, images, charts and manifests into dist/; optional: REGISTRY, DOWNLOAD_URL, SOURCE_URL
 	@scripts/dist
 up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
 	@MONITORING=$(MONITORING) scripts/up

@@ -9,6 +9,10 @@ step "load the images" cluster load --tools "$TOOLS" "$directory"/dist/*-image-*
 on_cluster() { KUBECONFIG=$root/$state/kubeconfig as_user "PATH=$pages/bin:\$PATH
 $1"; }
 
+# README.md runs in a checkout after `make images`. The files of the release stand in for that.
+mkdir -p "$directory/target/quick-images"
+ln --symbolic "$pages/charts" "$directory/charts"
+ln --symbolic "$pages/bin" "$directory/target/quick-images/bin"
 step "Kubernetes in README.md" on_cluster "$(block "$pages/README.md" sh "" 2)
   kubectl exec orders-2 -- kvs-client get hello | grep -x world
   helm uninstall kvs-operator --namespace kvs-system --wait"
