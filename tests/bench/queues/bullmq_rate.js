@@ -1,4 +1,4 @@
-// The load of the BullMQ figures of `make bench-server`: bullmq_rate.js BACKLOG WARM_UP_JOBS AWAITED_REPLICAS PORT...
+// The load of the BullMQ figures of `make bench-server`: bullmq_rate.js BACKLOG WARM_UP_JOBS AWAITED_REPLICAS HOST:PORT...
 //
 // Fills the queue, and prints "ready". Then each line "CONCURRENCY SECONDS SERVERS" on standard input starts a
 // measurement, which prints its jobs per second and its number of jobs. Any error ends the process.
@@ -16,8 +16,9 @@ const KEPT_JOBS = 1_000;
 const BULK_JOBS = 500;
 const data = { payload: "x".repeat(150) };
 
-const [backlog, warmUpJobs, awaitedReplicas, ...ports] = process.argv.slice(2).map(Number);
-const connections = ports.map((port) => ({ host: "127.0.0.1", port }));
+const [backlog, warmUpJobs, awaitedReplicas] = process.argv.slice(2, 5).map(Number);
+const addresses = process.argv.slice(5).map((address) => address.split(":"));
+const connections = addresses.map(([host, port]) => ({ host, port: Number(port) }));
 
 function fail(error) {
   console.error(error.message);

@@ -113,19 +113,24 @@ pub fn send_in_batches(
     let mut stream = connect(addr)?;
     for first in (from..to).step_by(usize::try_from(BATCH)?) {
         let elements = (first..(first + BATCH).min(to)).flat_map(&words_of);
-        let words: Vec<_> = start.iter().map(|word| word.as_bytes().to_vec()).chain(elements).collect();
-        let mut request = format!("*{}\r\n", words.len()).into_bytes();
-        for word in words {
-            write!(request, "${}\r\n", word.len())?;
-            request.extend(word);
-            request.extend(b"\r\n");
-        }
+        let request = encode(start.iter().map(|word| word.as_bytes().to_vec()).chain(elements).collect());
         let reply = exchange(&mut stream, Wire::Resp, &request)?;
         if !matches!(reply, Reply::Done | Reply::Value) {
             return Err(format!("the response to {} is {reply:?}", start[0]).into());
         }
     }
     Ok(())
+}
+
+/// A Redis command in RESP.
+pub fn encode(words: Vec<Vec<u8>>) -> Vec<u8> {
+    let mut request = format!("*{}\r\n", words.len()).into_bytes();
+    for word in words {
+        request.extend(format!("${}\r\n", word.len()).bytes());
+        request.extend(word);
+        request.extend(b"\r\n");
+    }
+    request
 }
 
 /// The metrics page of an admin port.

@@ -47,12 +47,17 @@ pub fn load() -> f64 {
     line.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(f64::NAN)
 }
 
+/// The number of cores in the machine, regardless of this process's CPU affinity.
+pub fn cores() -> usize {
+    let information = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    information.lines().filter(|line| line.starts_with("processor")).count().max(1)
+}
+
 /// A one-line description of the machine.
 pub fn description() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let information = read("/proc/cpuinfo");
-    // Count all cores, including those outside this process's affinity mask.
-    let cores = information.lines().filter(|line| line.starts_with("processor")).count();
+    let cores = cores();
     let model =
         information.lines().find(|line| line.starts_with("model name")).and_then(|line| line.split(": ").nth(1));
     let kernel = read("/proc/sys/kernel/osrelease");

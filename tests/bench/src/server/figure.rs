@@ -17,6 +17,7 @@ use kvs_load::{Group, Load, Outcome};
 
 use crate::contestant::{Contestant, Programs};
 use crate::running::{Options, Running};
+use crate::slow_network::{self, Host, Isolated, SlowNetwork};
 
 /// Number of keys in a loaded server.
 const LOADED_KEYS: u64 = 100_000;
@@ -28,16 +29,30 @@ pub struct Bench {
     pub programs: Programs,
     /// Running servers that are already loaded with keys. Figures share these servers.
     loaded: BTreeMap<Contestant, Running>,
+    isolated: Isolated,
+    network: Option<SlowNetwork>,
 }
 
 impl Bench {
     /// Creates the working directory. Deletes any previous contents first. Dropping the `Bench` deletes the directory.
+    /// Also moves this process into a network namespace of its own.
     pub fn new(directory: &Path, scale: Scale, programs: Programs) -> Result<Self> {
         if directory.exists() {
             fs::remove_dir_all(directory)?;
         }
         fs::create_dir_all(directory)?;
-        Ok(Self { directory: directory.canonicalize()?, scale, programs, loaded: BTreeMap::new() })
+        let directory = directory.canonicalize()?;
+        let isolated = slow_network::isolate()?;
+        Ok(Self { directory, scale, programs, loaded: BTreeMap::new(), isolated, network: None })
+    }
+
+    /// The emulated hosts, which are created on first use.
+    pub fn hosts(&mut self) -> Result<Vec<Host>> {
+        let network = match &mut self.network {
+            Some(network) => network,
+            none => none.insert(SlowNetwork::start(&self.directory.join("network"), self.isolated)?),
+        };
+        Ok(network.hosts.clone())
     }
 
     /// How many keys a [`loaded`](Self::loaded) server has.
@@ -169,8 +184,8 @@ pub fn with_cost<T>(
     Ok(done)
 }
 
-/// Like [`with_cost`], and also records the KB per operation for [`byte_rows`]. Waits for the compaction that `work`
-/// has caused, whose bytes count too.
+/// Like [`with_cost`], and also records the KB per operation for [`byte_rows`] and [`device_rows`]. Waits for the
+/// compaction that `work` has caused, whose bytes count too.
 pub fn with_cost_and_bytes<T>(
     server: &Running,
     prefix: &str,
@@ -178,13 +193,25 @@ pub fn with_cost_and_bytes<T>(
     work: impl FnOnce() -> Result<(T, u64)>,
 ) -> Result<T> {
     let (logged, written) = (server.logged_bytes()?, server.written_bytes()?);
+    let before = server.written_to_disks()?;
     let (done, operations) =
         with_cost(server, prefix, metrics, || work().map(|(done, operations)| ((done, operations), operations)))?;
     server.wait_for_compaction()?;
     let each = |before: u64, after: u64| after.saturating_sub(before) as f64 / 1e3 / operations.max(1) as f64;
     metrics.insert(format!("{prefix}written_kb"), each(written, server.written_bytes()?));
     metrics.insert(format!("{prefix}logged_kb"), each(logged, server.logged_bytes()?));
+    let after = server.written_to_disks()?;
+    metrics.insert(format!("{prefix}device_kb"), each(before.bytes, after.bytes));
+    metrics.insert(format!("{prefix}device_writes"), (after.writes - before.writes) as f64 / operations.max(1) as f64);
     Ok(done)
+}
+
+/// The rows of the writes and bytes that have reached the emulated disks of all servers.
+pub fn device_rows(name: &str, writes_unit: &'static str, bytes_unit: &'static str) -> [Row; 2] {
+    [
+        Row::new(&format!("{name}-device-writes"), writes_unit, "device_writes", Better::Lower),
+        Row::new(&format!("{name}-device-bytes"), bytes_unit, "device_kb", Better::Lower),
+    ]
 }
 
 /// The rows of the bytes that [`with_cost_and_bytes`] records.

@@ -12,9 +12,12 @@ pub mod restart;
 pub mod rewrite;
 pub mod scrapes;
 pub mod strategies;
+pub mod volumes;
 
 use self::commands::Commands;
+use crate::deployment::Deployment;
 use crate::figure::Figure;
+use crate::slow_disk::FileSystem;
 
 /// All figures of a full run.
 pub fn all() -> Vec<Box<dyn Figure>> {
@@ -26,8 +29,7 @@ pub fn all() -> Vec<Box<dyn Figure>> {
     all.push(Box::new(scrapes::Scrapes));
     all.extend(boxed(Commands::of_other_keys()));
     for is_replicated in [false, true] {
-        all.push(Box::new(bullmq::BullMq::new(false, is_replicated)));
-        all.push(Box::new(bullmq::BullMq::new(true, is_replicated)));
+        all.extend(queues(Deployment { is_replicated, volumes: None }));
     }
     all.push(Box::new(restart::Restart));
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: true }));
@@ -38,5 +40,17 @@ pub fn all() -> Vec<Box<dyn Figure>> {
         all.push(Box::new(cold::Cold::new(true, has_hashes)));
     }
     all.push(Box::new(strategies::Strategies::new()));
+    for file_system in [FileSystem::Ext4, FileSystem::Xfs] {
+        for is_replicated in [false, true] {
+            let deployment = Deployment { is_replicated, volumes: Some(file_system) };
+            all.push(Box::new(volumes::Volumes::new(deployment)));
+            all.extend(queues(deployment));
+        }
+    }
     all
+}
+
+/// BullMQ without a backlog, and with one.
+fn queues(deployment: Deployment) -> [Box<dyn Figure>; 2] {
+    [Box::new(bullmq::BullMq::new(deployment, false)), Box::new(bullmq::BullMq::new(deployment, true))]
 }

@@ -1,19 +1,23 @@
 //! Compares the server with Redis, Valkey and Kvrocks in one run, with interleaved rounds. The server runs on one core,
 //! the load on another. tests/bench/README.md explains each figure (benchmark). The servers are child processes on
-//! loopback.
+//! loopback, in network namespaces of the run.
 //!
 //! In `--folder`, a run replaces server.jsonl and server-rounds.jsonl. It keeps the servers' data in the subdirectory
 //! `server-data`, which it deletes before and after measuring. With `--document`, it also rewrites the tables in that
 //! document.
 
+mod clients;
 mod contestant;
+mod deployment;
+mod emulator;
 mod figure;
 mod figures;
-mod group;
+mod large_collections;
 mod redis_benchmark;
 mod running;
 mod shim;
 mod slow_disk;
+mod slow_network;
 mod strategies_report;
 
 use std::fs;
@@ -34,7 +38,7 @@ use figure::{Bench, Figure};
 struct Arguments {
     #[command(flatten)]
     programs: Programs,
-    /// Run only these figures
+    /// Run only these figures; `NAME*` selects all whose names begin with NAME
     #[arg(long, value_name = "FIGURE", value_delimiter = ',')]
     only: Vec<String>,
     /// Compare only with these peers; `none` measures our server alone
@@ -79,11 +83,13 @@ fn run(arguments: &Arguments) -> Result<()> {
         figures.iter().for_each(|figure| println!("{}", figure.name()));
         return Ok(());
     }
-    let known = |name: &String| figures.iter().any(|figure| figure.name() == *name);
+    let known = |pattern: &String| figures.iter().any(|figure| selects(pattern, &figure.name()));
     if let Some(unknown) = arguments.only.iter().find(|name| !known(name)) {
         return Err(format!("unknown figure {unknown}; --list prints the valid names").into());
     }
-    figures.retain(|figure| arguments.only.is_empty() || arguments.only.contains(&figure.name()));
+    if !arguments.only.is_empty() {
+        figures.retain(|figure| arguments.only.iter().any(|pattern| selects(pattern, &figure.name())));
+    }
     let results = arguments.folder.join("server.jsonl");
     let failures = if arguments.show { Vec::new() } else { measure(arguments, &figures, &results)? };
     let rows = report::read(&results)?;
@@ -94,6 +100,13 @@ fn run(arguments: &Arguments) -> Result<()> {
         write_document(document, &others, &strategies)?;
     }
     if failures.is_empty() { Ok(()) } else { Err(format!("some measurements failed:\n{}", failures.join("\n")).into()) }
+}
+
+fn selects(pattern: &str, figure: &str) -> bool {
+    match pattern.strip_suffix('*') {
+        Some(prefix) => figure.starts_with(prefix),
+        None => figure == pattern,
+    }
 }
 
 fn write_document(document: &Path, others: &[RowResult], strategies: &[RowResult]) -> Result<()> {

@@ -13,6 +13,9 @@ pub const RANDOM: &str = "__rand_int__";
 pub const VALUE: &str = "__value__";
 /// Like [`VALUE`], but the value consists of random numbers, so that each request changes nearly all stored bytes.
 pub const NEW_VALUE: &str = "__new_value__";
+/// In a command, this word stands for a value of [`SESSION_BYTES`].
+pub const SESSION: &str = "__session__";
+const SESSION_BYTES: usize = 800;
 
 /// The parameters of a run.
 #[derive(Debug, Clone, Copy)]
@@ -26,11 +29,12 @@ pub struct Run {
     pub range: u64,
 }
 
-/// Replaces [`VALUE`] and [`NEW_VALUE`].
+/// Replaces [`VALUE`], [`NEW_VALUE`] and [`SESSION`].
 fn with_value(word: &str) -> String {
     match word {
         VALUE => "x".repeat(VALUE_BYTES),
         NEW_VALUE => format!("{:x>VALUE_BYTES$}", RANDOM.repeat(VALUE_BYTES / RANDOM.len())),
+        SESSION => "x".repeat(SESSION_BYTES),
         _ => word.to_owned(),
     }
 }
@@ -43,7 +47,7 @@ pub fn expand(word: &str, number: u64) -> Vec<u8> {
 /// The duration of a run. Fails if the server answers with an error.
 pub fn seconds(program: &Path, addr: SocketAddr, run: Run) -> Result<f64> {
     let mut command = Command::new(program);
-    command.args(["-h", "127.0.0.1", "-p", &addr.port().to_string(), "--csv"]);
+    command.args(["-h", &addr.ip().to_string(), "-p", &addr.port().to_string(), "--csv"]);
     for (flag, number) in [("-c", run.clients), ("-P", run.pipeline), ("-n", run.requests), ("-r", run.range)] {
         command.arg(flag).arg(number.to_string());
     }

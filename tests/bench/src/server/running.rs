@@ -6,18 +6,21 @@
 //! loopback.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use kvs_bench::Result;
+use kvs_bench::{Result, machine};
 use kvs_load::{ControlGroup, Group, Load, Reply, Watched, Wire, keys};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::ask;
 use crate::contestant::{Contestant, Programs};
+use crate::slow_disk::{SlowDisk, Written};
+use crate::slow_network::Host;
 
 /// The core that the server runs on. The benchmark itself is started on a different core.
 pub const SERVER_CORE: usize = 0;
@@ -25,6 +28,7 @@ pub const SERVER_CORE: usize = 0;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Up to this many keys, our server is loaded like its peers: with one set for each key.
 const MAX_SINGLE_SETS: u64 = 100_000;
+const PROBE_FSYNCS: usize = 100;
 /// The polling interval while waiting for a server to start or to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -41,6 +45,8 @@ pub struct Options {
     pub in_a_group: bool,
     /// The memory limit of that cgroup, which includes the page cache.
     pub memory_bytes: Option<u64>,
+    /// The emulated host of the server.
+    pub host: Option<Host>,
 }
 
 /// A running server.
@@ -53,6 +59,8 @@ pub struct Running {
     pub group: Option<ControlGroup>,
     /// The other members or the replicas, whose CPU time counts too.
     pub followers: Vec<Self>,
+    /// The emulated disk of `directory`. It is unmounted when the server has exited.
+    pub disk: Option<SlowDisk>,
     child: Child,
 }
 
@@ -60,11 +68,12 @@ impl Running {
     /// Starts a server in `directory`, and waits until the server responds. The directory may already hold data.
     pub fn start(programs: &Programs, contestant: Contestant, directory: &Path, options: Options) -> Result<Self> {
         fs::create_dir_all(directory)?;
-        let (addr, admin) = (free_address()?, free_address()?);
+        let addr = free_address(options.host.as_ref());
+        let admin = free_address(options.host.as_ref());
         let group = options.in_a_group.then(|| ControlGroup::new("kvs-bench", options.memory_bytes)).transpose()?;
         let child = launch(programs, contestant, directory, &options, [addr, admin], group.as_ref())?;
         let (directory, followers) = (directory.to_owned(), Vec::new());
-        let mut running = Self { contestant, addr, admin, directory, options, group, followers, child };
+        let mut running = Self { contestant, addr, admin, directory, options, group, followers, disk: None, child };
         running.wait_until(|running| {
             let (wire, ping) = contestant.ping();
             matches!(ask::ask(running.addr, wire, ping), Ok(Reply::Done | Reply::Value))
@@ -84,6 +93,30 @@ impl Running {
     /// The CPU time of the server and its followers.
     pub fn cpu_time(&self) -> Result<Duration> {
         Ok(self.watched().cpu_time()? + self.followers.iter().map(Self::cpu_time).sum::<Result<Duration>>()?)
+    }
+
+    /// The servers that take writes: all our members, but only the primary of a peer.
+    pub fn addresses_for_clients(&self) -> Vec<SocketAddr> {
+        let members = self.followers.iter().filter(|follower| follower.contestant == Contestant::Ours);
+        std::iter::once(self).chain(members).map(|server| server.addr).collect()
+    }
+
+    /// What has reached the emulated disks of the server and its followers.
+    pub fn written_to_disks(&self) -> Result<Written> {
+        let mut total = Written::default();
+        for disk in std::iter::once(self).chain(&self.followers).filter_map(|server| server.disk.as_ref()) {
+            let written = disk.written()?;
+            total.writes += written.writes;
+            total.bytes += written.bytes;
+        }
+        Ok(total)
+    }
+
+    /// The median time of a small write and its fsync on the server's disk, without the server.
+    pub fn fsync_us(&self) -> Result<f64> {
+        let mut probe = machine::Probe::new(&self.directory.join("probe"))?;
+        probe.run(PROBE_FSYNCS)?;
+        Ok(probe.median_us())
     }
 
     /// Sets the keys with the numbers `from..to`.
@@ -214,7 +247,10 @@ fn launch(
     }
     // The server must die with the benchmark.
     script.push_str("exec setpriv --pdeathsig KILL ");
-    let cores = if options.on_every_core { format!("0-{}", cores() - 1) } else { SERVER_CORE.to_string() };
+    if let Some(host) = &options.host {
+        script.push_str(&format!("nsenter --net={} ", host.namespace.display()));
+    }
+    let cores = if options.on_every_core { format!("0-{}", machine::cores() - 1) } else { SERVER_CORE.to_string() };
     script.push_str(&format!("taskset --cpu-list {cores} "));
     if let Some(library) = &options.preload {
         script.push_str(&format!("env LD_PRELOAD={} ", library.display()));
@@ -229,16 +265,9 @@ fn launch(
         }
         Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey | Contestant::ValkeyWait => {
             let sync = if contestant == Contestant::RedisEverysec { "everysec" } else { "always" };
-            command.args([
-                "--port",
-                &addr.port().to_string(),
-                "--bind",
-                "127.0.0.1",
-                "--daemonize",
-                "no",
-                "--save",
-                "",
-            ]);
+            command.args(["--port", &addr.port().to_string(), "--bind", &addr.ip().to_string()]);
+            // In protected mode, Redis refuses the clients of an emulated host.
+            command.args(["--daemonize", "no", "--save", "", "--protected-mode", "no"]);
             command.args(["--appendonly", "yes", "--appendfsync", sync, "--no-appendfsync-on-rewrite", "no"]);
             // Disable automatic rewrites, which would disturb a measurement.
             command.args(["--auto-aof-rewrite-percentage", "0", "--loglevel", "warning", "--dir"]).arg(directory);
@@ -271,13 +300,10 @@ fn file_bytes(directory: &Path, extension: &str) -> Result<u64> {
     Ok(bytes)
 }
 
-/// The number of cores in the machine, regardless of this process's CPU affinity.
-fn cores() -> usize {
-    let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    text.lines().filter(|line| line.starts_with("processor")).count().max(1)
-}
-
-/// A loopback address with a free port.
-pub fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+/// A loopback address with a free port, on an emulated host or on this one.
+pub fn free_address(host: Option<&Host>) -> SocketAddr {
+    // No other program is in the network namespaces of the run, and the kernel gives connections higher ports.
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
+    let address = host.map_or(Ipv4Addr::LOCALHOST, |host| host.address);
+    SocketAddr::from((address, NEXT_PORT.fetch_add(1, Ordering::Relaxed)))
 }

@@ -1,29 +1,20 @@
 //! Compiles the shim with `cc`. The shim is an `LD_PRELOAD` library that simulates a network disk by delaying every
 //! `fdatasync` of a server. Results that are measured with the shim have `slow-disk` in their names.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use kvs_bench::Result;
 use kvs_load::{Group, Load};
 
+use crate::emulator;
 use crate::running::Running;
 
-/// The C source, compiled on demand.
-const SOURCE: &str = include_str!("shim.c");
 /// The added delay, in microseconds. It must match the value in shim.c.
 pub const DELAY_US: f64 = 5_000.0;
 
 /// Compiles the library into a directory.
 pub fn build(directory: &Path) -> Result<PathBuf> {
-    let (source, library) = (directory.join("shim.c"), directory.join("slow-fdatasync.so"));
-    fs::write(&source, SOURCE)?;
-    let output = Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).arg(&library).arg(&source).output()?;
-    if !output.status.success() {
-        return Err(format!("cc can't compile the shim: {}", String::from_utf8_lossy(&output.stderr)).into());
-    }
-    Ok(library)
+    emulator::compile(directory, "shim", &["-shared", "-fPIC"])
 }
 
 /// Fails if the server's fsyncs are not delayed. This happens with a statically linked server, which ignores

@@ -14,9 +14,9 @@ use kvs_bench::measure::Metrics;
 use kvs_bench::row::{Better, Row};
 
 use crate::contestant::Contestant;
-use crate::figure::{Bench, Figure, byte_rows, names, with_cost_and_bytes};
-use crate::group;
-use crate::running::{Options, Running};
+use crate::deployment::Deployment;
+use crate::figure::{Bench, Figure, byte_rows, device_rows, names, with_cost_and_bytes};
+use crate::running::Running;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/queues/bullmq_rate.js");
 const CONCURRENCIES: [u64; 2] = [1, 50];
@@ -26,28 +26,28 @@ const WARM_UP_JOBS: u64 = 2_500;
 const SECONDS: f64 = 8.0;
 
 pub struct BullMq {
+    deployment: Deployment,
     has_backlog: bool,
-    /// Whether each contestant is a [group] of three servers.
-    is_replicated: bool,
     /// Each server with its client, started on first use. The client ends first.
     started: RefCell<BTreeMap<Contestant, (Client, Running)>>,
 }
 
 impl BullMq {
-    pub const fn new(has_backlog: bool, is_replicated: bool) -> Self {
-        Self { has_backlog, is_replicated, started: RefCell::new(BTreeMap::new()) }
+    pub const fn new(deployment: Deployment, has_backlog: bool) -> Self {
+        Self { deployment, has_backlog, started: RefCell::new(BTreeMap::new()) }
     }
 
     /// The suffixes of the rows, each with the number of servers that the clients connect to.
     const fn placements(&self) -> &'static [(&'static str, usize)] {
-        if self.is_replicated { &[("", 1), ("-spread", 3)] } else { &[("", 1)] }
+        match self.deployment {
+            Deployment { is_replicated: false, .. } => &[("", 1)],
+            Deployment { volumes: None, .. } => &[("", 1), ("-spread", 3)],
+            Deployment { volumes: Some(_), .. } => &[("", 3)],
+        }
     }
 
-    fn start(&self, bench: &Bench, contestant: Contestant) -> Result<(Client, Running)> {
-        let server = match self.is_replicated {
-            true => group::start(bench, contestant, &self.name())?,
-            false => bench.fresh(contestant, &self.name(), Options::default())?,
-        };
+    fn start(&self, bench: &mut Bench, contestant: Contestant) -> Result<(Client, Running)> {
+        let server = self.deployment.start(bench, contestant, &self.name())?;
         let backlog = if self.has_backlog { bench.scale.count(BACKLOG_JOBS) } else { 0 };
         let client = Client::start(&server, backlog, bench.scale.count(WARM_UP_JOBS))?;
         server.wait_for_compaction()?;
@@ -57,15 +57,12 @@ impl BullMq {
 
 impl Figure for BullMq {
     fn name(&self) -> String {
-        let parts = [(true, "bullmq"), (self.is_replicated, "-three"), (self.has_backlog, "-backlog")];
-        parts.into_iter().filter_map(|(is_part, part)| is_part.then_some(part)).collect()
+        self.deployment.name("bullmq") + if self.has_backlog { "-backlog" } else { "" }
     }
 
     fn contestants(&self) -> Vec<&'static str> {
         // Kvrocks 2.14 rejects `XADD MAXLEN ~`, which BullMQ sends for each job.
-        let mut all = vec![Contestant::Ours, Contestant::Redis, Contestant::Valkey];
-        all.extend(self.is_replicated.then_some(Contestant::ValkeyWait));
-        names(&all)
+        names(&self.deployment.contestants())
     }
 
     fn rounds(&self) -> usize {
@@ -84,8 +81,9 @@ impl Figure for BullMq {
             let mut measured = Metrics::new();
             for (suffix, servers) in self.placements() {
                 // Replicas take no writes, so a peer's one measurement serves both placements.
-                if *servers == 1 || contestant == Contestant::Ours {
-                    let measure = || client.measure(concurrency, seconds, *servers);
+                if measured.is_empty() || contestant == Contestant::Ours {
+                    let servers = server.addresses_for_clients().len().min(*servers);
+                    let measure = || client.measure(concurrency, seconds, servers);
                     let rate = with_cost_and_bytes(server, "", &mut measured, measure)?;
                     measured.insert("rate".to_owned(), rate);
                 }
@@ -105,8 +103,13 @@ impl Figure for BullMq {
             let name = format!("{}-{part}", self.name());
             let rate = Row::new(&name, "jobs/s", "rate", Better::Higher);
             let cpu = Row::new(&format!("{name}-cpu"), "µs/job", "cpu_us", Better::Lower);
-            let bytes = byte_rows(&name, "KB/job").into_iter().filter(|_| !self.is_replicated);
-            [rate, cpu].into_iter().chain(bytes).map(move |row| row.of_part(&format!("{part}.")))
+            let mut rows = vec![rate, cpu];
+            if self.deployment.volumes.is_some() {
+                rows.extend(device_rows(&name, "writes/job", "KB/job"));
+            } else if !self.deployment.is_replicated {
+                rows.extend(byte_rows(&name, "KB/job"));
+            }
+            rows.into_iter().map(move |row| row.of_part(&format!("{part}.")))
         };
         let parts = self.placements().iter().flat_map(|(suffix, _)| CONCURRENCIES.map(|it| format!("{it}{suffix}")));
         parts.flat_map(of_part).collect()
@@ -124,11 +127,10 @@ impl Client {
     /// Returns when the queue is filled.
     fn start(server: &Running, backlog: u64, warm_up_jobs: u64) -> Result<Self> {
         let awaited_replicas = u64::from(server.contestant == Contestant::ValkeyWait);
-        let writable = server.followers.iter().filter(|it| it.contestant == Contestant::Ours);
         let mut child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "node", SCRIPT])
             .args([backlog, warm_up_jobs, awaited_replicas].map(|number| number.to_string()))
-            .args(std::iter::once(server).chain(writable).map(|it| it.addr.port().to_string()))
+            .args(server.addresses_for_clients().iter().map(ToString::to_string))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;

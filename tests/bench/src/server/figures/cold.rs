@@ -34,8 +34,7 @@ pub struct Cold {
     is_disk_slow: bool,
     /// Whether the values are fields of hashes instead of strings.
     has_hashes: bool,
-    /// The loaded server, and its disk. The server ends first.
-    loaded: RefCell<Option<(Running, Option<SlowDisk>)>>,
+    loaded: RefCell<Option<Running>>,
 }
 
 impl Cold {
@@ -43,16 +42,17 @@ impl Cold {
         Self { is_disk_slow, has_hashes, loaded: RefCell::new(None) }
     }
 
-    fn start(&self, bench: &Bench) -> Result<(Running, Option<SlowDisk>)> {
+    fn start(&self, bench: &Bench) -> Result<Running> {
         let parent = bench.directory.join(self.name());
-        let disk = self.is_disk_slow.then(|| SlowDisk::mount(&parent)).transpose()?;
+        let disk = self.is_disk_slow.then(|| SlowDisk::with_slow_reads(&parent)).transpose()?;
         let directory = disk.as_ref().map_or(&parent, |disk| &disk.directory);
         let options = Options { in_a_group: true, memory_bytes: Some(MEMORY_BYTES), ..Options::default() };
-        let server = Running::start(&bench.programs, Contestant::Ours, directory, options)?;
+        let mut server = Running::start(&bench.programs, Contestant::Ours, directory, options)?;
+        server.disk = disk;
         let fill = Group { once_from: Some(0), ..Group::sets(8, 64, bench.scale.count(KEYS)) };
         self.drive(&server, 600.0, vec![fill])?;
         server.wait_until_idle()?;
-        Ok((server, disk))
+        Ok(server)
     }
 
     /// Runs a load that does not busy-wait, because the simulated disk shares its core.
@@ -79,7 +79,7 @@ impl Figure for Cold {
 
     fn round(&self, bench: &mut Bench, _contestant: &str, _round: usize) -> Result<Metrics> {
         let mut loaded = self.loaded.borrow_mut();
-        let (server, _) = match &mut *loaded {
+        let server = match &mut *loaded {
             Some(loaded) => loaded,
             none => none.insert(self.start(bench)?),
         };

@@ -5,24 +5,15 @@ use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
 use kvs_bench::row::{Better, Row};
 
-use crate::ask;
 use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, byte_rows, metrics, names, with_cost_and_bytes};
+use crate::large_collections::{self, ELEMENTS, HSET, LPUSH, ZADD};
 use crate::redis_benchmark::{self, NEW_VALUE, RANDOM, Run, VALUE};
-use crate::running::Running;
 
 /// A rate limiter with a fixed window.
 const LIMITER: &str =
     "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end return n";
 const KEY: &str = "key:__rand_int__";
-/// The number of elements in a large collection.
-const ELEMENTS: u64 = 100_000;
-/// The requests that age a large collection before it is measured. The server begins to retire its journal after about
-/// 80,000, and logs more from then on.
-const AGING_REQUESTS: u64 = 100_000;
-/// Primes that don't divide [`ELEMENTS`], one for each word of an element. Their multiples visit each number once, in
-/// a scattered order.
-const STRIDES: [u64; 2] = [61_813, 41_413];
 /// The most reads and writes that Kvrocks gets in one measurement. The full numbers would take it minutes.
 const MAX_KVROCKS_READS: u64 = 200_000;
 const MAX_KVROCKS_WRITES: u64 = 10_000;
@@ -72,23 +63,13 @@ impl Commands {
             },
             Self::new("scripts-64", 100_000, &[&["eval", LIMITER, "1", "rate:__rand_int__", "60000"]]),
             Self { range: Some(10_000), ..Self::new("short-lists-64", 50_000, queue) },
-            large("large-list-64", &[&["lpush", "list", VALUE]]),
-            large("large-hash-64", &[&["hset", "hash", "field:__rand_int__", NEW_VALUE]]),
-            large("large-sorted-set-64", &[&["zadd", "ranking", RANDOM, "member:__rand_int__"]]),
+            large("large-list-64", &[LPUSH]),
+            large("large-hash-64", &[HSET]),
+            large("large-sorted-set-64", &[ZADD]),
             alone("large-list-1", &[&["lpush", "list-1", VALUE]]),
             alone("large-hash-1", &[&["hset", "hash-1", "field:__rand_int__", NEW_VALUE]]),
             alone("large-sorted-set-1", &[&["zadd", "ranking-1", RANDOM, "member:__rand_int__"]]),
         ]
-    }
-
-    /// Adds each element that the command can name, so that `HSET` and `ZADD` only change existing ones.
-    fn fill(&self, server: &Running, elements: u64) -> Result<()> {
-        let (name_and_key, element) = self.commands[0].split_at(2);
-        ask::send_in_batches(server.addr, name_and_key, (0, elements), |index| {
-            let words = element.iter().zip(STRIDES);
-            words.map(|(word, stride)| redis_benchmark::expand(word, index * stride % elements)).collect()
-        })?;
-        server.wait_for_compaction()
     }
 
     fn requests_for(&self, contestant: Contestant) -> u64 {
@@ -122,16 +103,7 @@ impl Figure for Commands {
             redis_benchmark::seconds(&program, server.addr, run)
         };
         if self.fills && round == 0 {
-            self.fill(server, range)?;
-            if server.contestant == Contestant::Ours && self.commands[0][0] != "lpush" {
-                let (command, requests) = (self.commands[0], scale.count(AGING_REQUESTS));
-                redis_benchmark::seconds(
-                    &program,
-                    server.addr,
-                    Run { command, clients: 1, pipeline: 32, requests, range },
-                )?;
-                server.wait_for_compaction()?;
-            }
+            large_collections::prepare(server, self.commands[0], scale, &program)?;
         }
         let (each, mut measured) = (scale.requests(self.requests_for(server.contestant)), Metrics::new());
         let requests = each * self.commands.len() as u64;
