@@ -27,6 +27,7 @@ use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
 
+use crate::depth::{DEPTH, Depth};
 use crate::named_keys::slotted_words;
 use crate::scope::Scope;
 use crate::table::keys::FLUSH_KEYS;
@@ -53,6 +54,15 @@ pub struct Batch {
     client: Option<u64>,
     /// See [`Program::attempt`].
     attempt: Option<Attempt>,
+}
+
+impl Depth {
+    /// The batch that measures a key. It fails on a shard that does not own the key, and under a leader of 0.6.0 or
+    /// older.
+    #[must_use]
+    pub fn batch(database: u8, key: &[u8], scripts: Arc<Scripts>) -> Batch {
+        Batch::of_command(Command::new(DEPTH, database, &[DEPTH.name.as_bytes(), key]), Version::Two, scripts)
+    }
 }
 
 impl Batch {

@@ -2,19 +2,13 @@
 //!
 //! Invariant: a measurement visits no elements, so its time does not grow with the queue.
 
-use std::sync::Arc;
-
 use kvs_engine::collection::Stream;
 use kvs_engine::{Kind, Outcome};
-use kvs_protocol::resp::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::args::{Args, ONE_KEY};
-use crate::batch::Batch;
-use crate::command::Command;
 use crate::draft::Draft;
 use crate::encoding::unwrap;
-use crate::lua::Scripts;
 use crate::row::{READ, Row, row};
 use crate::value::{Result, Value};
 
@@ -23,7 +17,7 @@ const MAX_GROUPS: u64 = 32;
 /// A group with a longer name is left out.
 const MAX_GROUP_NAME_BYTES: usize = 256;
 
-const DEPTH: &Row = &row("depth key", 2, READ, ONE_KEY, depth, "Measures a queue.");
+pub(crate) const DEPTH: &Row = &row("depth key", 2, READ, ONE_KEY, depth, "Measures a queue.");
 
 /// How much work waits in a key.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -46,13 +40,7 @@ pub struct GroupDepth {
 }
 
 impl Depth {
-    /// The batch that measures a key. It fails on a follower, and on a shard that does not own the key.
-    #[must_use]
-    pub fn batch(database: u8, key: &[u8], scripts: Arc<Scripts>) -> Batch {
-        Batch::of_command(Command::new(DEPTH, database, &[DEPTH.name.as_bytes(), key]), Version::Two, scripts)
-    }
-
-    /// The result of such a [batch](Self::batch); `None` if it has failed.
+    /// The result of the [batch](Self::batch) that measures a key; `None` if it has failed.
     #[must_use]
     pub fn of(outcome: Outcome) -> Option<Self> {
         serde_json::from_slice(unwrap(outcome).ok()?.strip_prefix(b"+")?).ok()

@@ -33,6 +33,10 @@ pub struct LogRequest {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<Probe>,
+    /// Tells all members that the client has restored this many keys.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<u64>,
 }
 
 /// Names an entry of a log.

@@ -14,6 +14,9 @@ pub const RECEIPTS: &[u8] = b"\0kvs/shard/\0receipts/";
 pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
 /// The channel of a [`Flush`](crate::archive::Flush).
 pub const FLUSH_NOTE: &[u8] = b"\0kvs/shard/\0note/flush";
+/// The channel of the number of keys that a client has restored.
+#[doc(hidden)]
+pub const RESTORE_NOTE: &[u8] = b"\0kvs/shard/\0note/restore";
 /// The channel of a [`Progress`](crate::archive::Progress).
 pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
 /// The channel of the [`Lead`](crate::archive::Lead) of an entry, in milliseconds.

@@ -30,6 +30,8 @@ pub mod config;
 #[cfg(feature = "tls")]
 mod connect;
 mod error_code;
+#[doc(hidden)]
+pub mod events;
 mod frame;
 #[doc(hidden)]
 pub mod hand_over;

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::events::Event;
 use crate::{archive, hand_over, shards};
 
 /// The state of one server.
@@ -71,6 +72,14 @@ pub struct Status {
     /// `None` except for `kvs-server restore --standby`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby: Option<hand_over::Following>,
+    /// The queues that the settings name.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub queues: Vec<Queue>,
+    /// The latest elections, flushes, restores and full volumes, oldest first.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<Event>,
     /// The further statistics, which depend on the engine.
     #[serde(flatten)]
     pub statistics: Map<String, Value>,
@@ -84,6 +93,22 @@ pub struct Volume {
     pub capacity_bytes: u64,
     /// Its free space.
     pub available_bytes: u64,
+}
+
+/// A key that the setting `queues` names.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Queue {
+    /// The number of its database.
+    pub database: u8,
+    /// Its name.
+    pub key: String,
+    /// Its elements; `None` for a string, for a key of another shard, and while the store can't be read.
+    pub length: Option<u64>,
+    /// For a stream with consumer groups, the entries that the slowest group has not received.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undelivered: Option<u64>,
 }
 
 /// One member's view of its group.
@@ -169,6 +194,14 @@ pub struct Member {
     pub votes: bool,
     /// How many log entries it lacks. Only the leader reports this.
     pub missing_entries: Option<u64>,
+    /// How many committed entries it lacks, by the leader's latest report. Every member with a leader reports this.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lag: Option<u64>,
+    /// The address at which clients reach it; `None` while it does not respond.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_address: Option<String>,
 }
 
 /// Another member that responds.

@@ -17,6 +17,7 @@ use kvs_engine::{
     Program, Result, Scan, Stats, Work,
 };
 use kvs_protocol::archive::{self, EntryName};
+use kvs_protocol::events::{Event, EventKind};
 use kvs_protocol::shards;
 use tokio::sync::watch;
 
@@ -194,6 +195,20 @@ impl ReplicatedStore {
     #[must_use]
     pub fn stopping_members(&self) -> Vec<String> {
         self.shared.frontend.store.notes.stopping_members(self.shared.node.own.clock.now())
+    }
+
+    /// The flushes and restores that this process has applied, and the restore with which the group began.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn events(&self) -> Vec<Event> {
+        let store = &self.shared.frontend.store;
+        let mut events = store.notes.events.all();
+        if let Some(founding) = store.group().and_then(|group| group.founding())
+            && founding.is_restored
+        {
+            events.push(Event { at_ms: founding.at, kind: EventKind::Restore { keys: None } });
+        }
+        events
     }
 
     /// Names the address on which the server listens, so that the other members can send the archiver there.

@@ -84,7 +84,7 @@ impl View {
             not_ready,
             ..
         } = report;
-        let member = |Member { address, votes, missing_entries }| GroupMember { address, votes, missing_entries };
+        let member = |Member { address, votes, missing_entries, .. }| GroupMember { address, votes, missing_entries };
         let group = Group { leader, spare_members, members: members.into_iter().map(member).collect() };
         let now = Timestamp::now().as_millisecond().cast_unsigned();
         let is_archive_late = archive.as_ref().is_some_and(|archive| archive.fault(now).is_some());

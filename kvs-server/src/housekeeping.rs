@@ -1,7 +1,8 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
-//! clients of a member that has lost its group or is sealed. Also measures the queues, and deletes the data that a
-//! restore has replaced.
+//! clients of a member that has lost its group or is sealed. Also measures the queues, records events, and deletes the
+//! data that a restore has replaced.
 
+mod events;
 mod queues;
 mod removals;
 
@@ -24,6 +25,7 @@ const CHECKS_PER_DISMISSAL: u32 = 5;
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf, queues: Queues) {
     tokio::join!(
         queues::run(&shared, store.clone(), queues),
+        events::run(shared.handler.server_info(), store.clone()),
         removals::run(&shared, store.clone()),
         watch_group(&shared),
         delete_replaced(&shared, store, data_dir)

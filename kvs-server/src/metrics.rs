@@ -81,7 +81,7 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
         ..Figures::default()
     };
     let metrics = Metrics::new(labels, 1);
-    metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })]);
+    metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })], true);
     let text = metrics.text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use kvs_commands::{Channels, Scripts};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{KvStore, Options};
+use kvs_protocol::events::{Event, EventKind, RecentEvents};
 use kvs_protocol::names::EngineName;
 use kvs_protocol::status;
 use tokio::runtime::Runtime;
@@ -43,9 +44,30 @@ pub(crate) struct Opened {
     pub(crate) scripts: Arc<Scripts>,
     /// The subscriptions of this server's clients. A leader also counts them for the requests of other members.
     pub(crate) channels: Arc<Channels>,
+    /// The events that only this server has a record of.
+    pub(crate) events: Arc<RecentEvents>,
+    group_events: Option<GroupEvents>,
 }
 
+/// Returns the events that all members of a group have.
+type GroupEvents = Box<dyn Fn() -> Vec<Event> + Send + Sync>;
+
 impl Opened {
+    /// For an engine that is already open.
+    pub(crate) fn with_scripts(scripts: Arc<Scripts>) -> Self {
+        Self { scripts, ..Self::default() }
+    }
+
+    /// The events of this server and of its group, oldest first.
+    pub(crate) fn all_events(&self) -> Vec<Event> {
+        let mut events = self.events.all();
+        if let Some(group_events) = &self.group_events {
+            events.extend(group_events());
+        }
+        events.sort_by_key(|event| event.at_ms);
+        events
+    }
+
     /// Returns a function for the current store id. A member that has received a snapshot uses the id of the snapshot.
     pub(crate) fn store_id(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
         let own = self.identity.as_ref().map(|identity| identity.store_id.clone());
@@ -80,37 +102,39 @@ pub(crate) fn open(
     options: Options,
 ) -> Result<(Arc<dyn Store>, Opened), ServerError> {
     let (path, began) = (&data_dir.path, Instant::now());
-    let (scripts, channels) = (settings.scripts(), Arc::<Channels>::default());
-    let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
+    let mut opened = Opened::with_scripts(settings.scripts());
+    let store: Arc<dyn Store> = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) if settings.cache.is_some() => {
             return Err(ServerError::Configuration(cache::NEEDS_KVS.to_owned()));
         }
-        (EngineName::Sled, _) => (open_sled(path, options)?, None),
-        (EngineName::Kvs, Some(group)) => {
-            let (store, source, read_log, shard) =
-                open_member(data_dir, options, group, settings, Arc::clone(&scripts), Arc::clone(&channels))?;
-            (store, Some(((source, read_log), Arc::new(shard))))
-        }
+        (EngineName::Sled, _) => open_sled(path, options)?,
+        (EngineName::Kvs, Some(group)) => open_member(data_dir, options, group, settings, &mut opened)?,
         (EngineName::Kvs, None) => {
             let store = KvStore::open_with(path, options)?;
             shards::leave(&store, path)?;
             store.leave_group()?;
-            (Arc::new(store), None)
+            Arc::new(store)
         }
     };
-    let (replication, shard) = replication.unzip();
-    let (replication, read_log) = replication.unzip();
-    let took = began.elapsed();
-    let last_failure_s = LastFailure::read(path).map_or(0, |failure| {
+    opened.took = began.elapsed();
+    opened.last_failure_s = LastFailure::read(path).map_or(0, |failure| {
         tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
         failure.at_s
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
-    let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
+    opened.identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
     restored::record_opened(path);
-    settings.notify_keyspace_events.as_ref().inspect(|classes| channels.configure_notifications(classes));
-    crate::data_dir::notifications::keep(path, &channels);
-    Ok((store, Opened { identity, took, last_failure_s, replication, read_log, shard, scripts, channels }))
+    // A group has its restore in its id.
+    if settings.replication.is_none()
+        && let Some(at_ms) = restored::first_opened_ms(path)
+    {
+        opened.events.record(at_ms, EventKind::Restore { keys: None });
+    }
+    if let Some(classes) = &settings.notify_keyspace_events {
+        opened.channels.configure_notifications(classes);
+    }
+    crate::data_dir::notifications::keep(path, &opened.channels);
+    Ok((store, opened))
 }
 
 /// Opens a store with the sled engine.
@@ -124,18 +148,17 @@ pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Store
     Err(ServerError::Configuration("this server was built without the sled engine; use --engine kvs".into()))
 }
 
-/// An open member of a replicated store.
-type Member = (Arc<dyn Store>, ReplicationSource, ReadLog, shards::Member);
-
+/// Opens a member of a replicated store, and adds the access to its group to `opened`.
 #[cfg(feature = "replication")]
 fn open_member(
     data_dir: &DataDir,
     options: Options,
     settings: &ReplicationSettings,
     server: &Settings,
-    scripts: Arc<Scripts>,
-    channels: Arc<Channels>,
-) -> Result<Member, ServerError> {
+    opened: &mut Opened,
+) -> Result<Arc<dyn Store>, ServerError> {
+    let scripts = Arc::clone(&opened.scripts);
+    let channels = Arc::clone(&opened.channels);
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
@@ -168,6 +191,8 @@ fn open_member(
     let reload =
         Box::new(move |config: &kvs_protocol::config::ShardsConfig| reloaded.want_shards(shards::wanted(Some(config))));
     let shard = shards::Member { status: member.shard_status(), reload };
+    let observed = member.clone();
+    opened.group_events = Some(Box::new(move || observed.events()));
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
         let received_store_id = identity.map(|identity| identity.store_id);
@@ -176,7 +201,10 @@ fn open_member(
         let last_change = member.last_change();
         Replication { status: member.report(), received_store_id, last_change, stopping_members }
     };
-    Ok((store, Arc::new(source), read_log, shard))
+    opened.replication = Some(Arc::new(source));
+    opened.read_log = Some(read_log);
+    opened.shard = Some(Arc::new(shard));
+    Ok(store)
 }
 
 #[cfg(not(feature = "replication"))]
@@ -185,9 +213,8 @@ fn open_member(
     _options: Options,
     _settings: &ReplicationSettings,
     _: &Settings,
-    _: Arc<Scripts>,
-    _: Arc<Channels>,
-) -> Result<Member, ServerError> {
+    _: &mut Opened,
+) -> Result<Arc<dyn Store>, ServerError> {
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }
 

@@ -52,7 +52,8 @@ use crate::metrics::{Labels, Metrics};
 use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
-use crate::settings::{Settings, queues};
+use crate::settings::Settings;
+use crate::settings::queues::{self, Queues};
 use crate::shards;
 use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
@@ -201,7 +202,7 @@ impl Server {
     /// # Errors
     /// [`ServerError::Pool`], and [`ServerError::Engine`] if the engine failed or could not close.
     pub fn serve<E: KvsEngine>(self, engine: E, stop: &Stop) -> Result<(), ServerError> {
-        let opened = Opened { scripts: self.settings.scripts(), ..Opened::default() };
+        let opened = Opened::with_scripts(self.settings.scripts());
         self.serve_store(Arc::new(engine), opened, stop)
     }
 
@@ -213,7 +214,7 @@ impl Server {
         let committer = Arc::downgrade(&shared);
         self.write_coalescer.set_commit(move || committer.upgrade().iter().for_each(|shared| shared.commit()));
         let shard = opened.shard.clone().filter(|_| shared.handler.server_info().shards.is_some());
-        let volume = self.publish(&store, &shared, opened);
+        let volume = self.publish(&store, &shared, opened, queues.clone());
         self.state.health.advance(State::Ready);
         self.log_start();
 
@@ -294,6 +295,7 @@ impl Server {
             has_missing_files: Box::new(move || state.upgrade().is_some_and(|state| state.missing_file().is_some())),
             allows_flush: settings.allow_flush != Some(false),
             is_durable: settings.sync == kvs_protocol::names::SyncMode::Always,
+            events: Arc::clone(&opened.events),
         };
         let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
         let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;
@@ -302,10 +304,10 @@ impl Server {
     }
 
     /// Starts to watch the data directory, and gives the admin port access to the open store.
-    fn publish(&self, store: &Arc<dyn Store>, shared: &Arc<Shared>, opened: Opened) -> Arc<Volume> {
+    fn publish(&self, store: &Arc<dyn Store>, shared: &Arc<Shared>, opened: Opened, queues: Queues) -> Arc<Volume> {
         let (state, store, shared) = (&self.state, Arc::downgrade(store), Arc::downgrade(shared));
         let volume = Volume::watch(state.data_dir.clone(), opened.identity.clone(), store.clone(), state.addr);
-        state.open.get_or_init(|| OpenState { opened, volume: Arc::clone(&volume), store, shared });
+        state.open.get_or_init(|| OpenState { opened, volume: Arc::clone(&volume), store, shared, queues });
         volume
     }
 

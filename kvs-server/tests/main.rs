@@ -11,6 +11,7 @@ mod commands;
 mod configuration;
 mod connections;
 mod durability;
+mod events;
 mod faults;
 mod hostile;
 mod limited_tokens;

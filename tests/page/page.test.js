@@ -128,22 +128,94 @@ test("three members show a failover, and then the loss of their majority", async
   const [watched, other] = [1, 2].map((step) => (leader + step) % 3);
   const { page, says, shows, check } = await open(context, servers.url(watched));
   await says("Ready");
-  assert.ok((await page.title()).startsWith(servers.peer(watched)));
+  assert.ok((await page.title()).startsWith(servers.addr(watched)));
   await shows("Before production", "no archive");
   servers.client(watched, "archive", "archive");
   await shows("Archive", "current");
   await shows("Before production", /^Before productionno authentication/);
-  await shows("Members", "1 member may fail");
-  await shows("Members", new RegExp(`${servers.peer(watched)} \\(this one\\)\\w+\\d+ entr`));
+  await shows("Members", "survives the loss of 1 member");
+  await shows("Members", `${servers.peer(watched)} (this one)`);
+  // The page of a follower has the address for clients and the lag of each member.
+  for (const member of [0, 1, 2]) await shows("Members", new RegExp(`${servers.addr(member)}[a-z]+\\d+ entr`));
+  await shows("Events", "No election");
   await servers.kill(leader);
   await says("Ready, without 1 member");
   await shows("Members", `${servers.peer(leader)}unreachableunknown`);
-  await shows("Members", /the next failure stops it.*(\d|one\))leader/);
+  await shows("Members", /the next failure stops it.*\dleader/);
+  await shows("Events", /:500\d was elected as the leader/);
   await check("member-killed");
   await servers.kill(other);
   await says("Not ready: no leader");
-  await shows("Members", /no majority.*\(this one\)without a leader/);
+  await shows("Members", /no majority.*\(this one\)for clients: [\d.:]+without a leader/);
   await check("no-majority");
+});
+
+test("a follower shows a queue, a flush, and a command that undoes the flush", async (context) => {
+  const servers = serversOf(context);
+  const leader = await servers.startGroup("--queues", "mail,db1=events,text");
+  const watched = (leader + 1) % 3;
+  servers.client(leader, "archive", "ARCHIVE_DIRECTORY", "--interval", "1s");
+  const { page, card, says, shows, check } = await open(context, servers.url(watched));
+  await shows("Archive", "current");
+  await shows("Queues", "mail0steady");
+  const push = `EVAL "for n = 1, 100 do redis.call('RPUSH', 'mail', 'secret-job') end" 0\n`;
+  servers.run(leader, `${push}${push}SET text 1\nRPUSH secret-key 1\n`);
+  servers.run(leader, "SELECT 1\nXADD events 1 a 1\nXADD events 2 a 1\nXGROUP CREATE events secret-group 1\n");
+  await shows("Queues", /mail200\+200 in \d+ s/);
+  await shows("Queues", /textunknown.*db1=events1 undelivered/);
+  await check("queues");
+
+  servers.run(leader, "FLUSHDB\n");
+  await says("Ready, but keys were flushed");
+  await shows("Events", "A client flushed database 0: 3 keys.");
+  await shows("Queues", /mail0/);
+  assert.doesNotMatch(await page.content(), /secret/);
+  await check("flushed");
+  const commands = card("Events").locator("code");
+  assert.match(await commands.textContent(), / --until before-flush$/);
+  // A flush of another database turns the first command into one with a time.
+  servers.run(leader, "SELECT 1\nFLUSHDB\n");
+  await shows("Events", /database 1: 1 key.*database 0.*before-flush@/);
+  for (const command of await commands.allTextContents()) servers.shell(`${command} --yes`);
+  await shows("Queues", /mail200.*db1=events1 undelivered/);
+  await shows("Events", /restored 3 keys.*restored 1 key/);
+  await says("Ready");
+  await check("restored");
+});
+
+test("the plots leave out the requests of the archiver", async (context) => {
+  const servers = serversOf(context);
+  servers.startMember(0, [0]);
+  await servers.until(0);
+  servers.client(0, "archive", "archive", "--interval", "1s");
+  const { page, card, shows } = await open(context, servers.url(0));
+  await shows("Requests/s", /^Requests\/s0/);
+  const archived = async () => /^kvs_requests_total\{op="backup",outcome="ok"\} (\d+)/m.exec(await metrics())[1];
+  const metrics = () => fetch(`${servers.url(0)}metrics`).then((response) => response.text());
+  const before = Number(await archived());
+  while ((await archived()) < before + 3) await page.waitForResponse("**/metrics");
+  await page.waitForResponse("**/metrics");
+  const line = await card("Requests/s").locator("path").last().getAttribute("d");
+  assert.match(line, /^([ML][\d.]+ 100\.0)+$/, "the line stays at the bottom");
+  assert.equal(await card("Latency").locator("path").last().getAttribute("d"), "");
+});
+
+test("a flush comes with the command of its deployment", async (context) => {
+  const servers = serversOf(context);
+  servers.start(0);
+  await servers.until(0);
+  servers.run(0, "SET key value\nFLUSHALL\n");
+  const { page, shows } = await open(context, servers.url(0));
+  await shows("Events", /flushed all databases\.This store has no archive.*--from BACKUP_DIRECTORY --db 0$/);
+  // The status of the second shard of a KvsStore with an archive.
+  const status = await servers.until(0);
+  const archive = { rangeMs: [1, Date.now()], gaps: 0 };
+  const replication = { address: "a", leader: "a", members: [], unreachable: [], archive };
+  const events = [{ ...status.events[0], keys: 7 }];
+  const shards = { number: 1, count: 2, slots: "0-9" };
+  const json = { ...status, addr: "0.0.0.0:4000", store: "shop/orders-s1", replication, shards, events };
+  await page.route("**/status", (route) => route.fulfill({ json }));
+  await shows("Events", "kubectl kvs restore orders --namespace shop --in-place --until before-flush");
 });
 
 test("shards show their slots, a move, and a shard that is lost", async (context) => {

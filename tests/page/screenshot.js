@@ -5,7 +5,7 @@ const { Servers, launchBrowser } = require("./servers.js");
 async function main(path) {
   const [servers, browser] = [new Servers("127.0.0.1"), await launchBrowser()];
   try {
-    const leader = await servers.startGroup();
+    const leader = await servers.startGroup("--queues", "queue:0,queue:1");
     servers.client(leader, "archive", "archive");
     for (const queue of ["mail", "reports"]) servers.client(leader, "redis", "BLPOP", queue, "0");
     const fill = "redis.call('HSET', 'job:' .. n, 'state', 'waiting') redis.call('RPUSH', 'queue:' .. n % 4, n)";

@@ -76,6 +76,11 @@ class Servers {
     });
   }
 
+  /** Runs a line in a shell that finds the programs, in the directory of the servers. */
+  shell(line) {
+    execFileSync("/bin/sh", ["-c", line], { cwd: this.#directory, env: { PATH: PROGRAMS }, stdio: "pipe" });
+  }
+
   signal(number, signal) {
     this.#processes.get(number).kill(signal);
   }

@@ -34,7 +34,7 @@ use crate::output::print_info;
 
 use base::Bases;
 use members::Members;
-pub(crate) use page::{entries_after, group_of};
+pub(crate) use page::{announce_restore, entries_after, group_of};
 use state::{State, in_thread};
 use tail::Tail;
 

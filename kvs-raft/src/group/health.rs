@@ -72,7 +72,13 @@ impl Health {
 pub(crate) fn report(node: &Node) -> Replication {
     let Status { role, leader, term, last_entry, spare_members, members } = Status::of(node);
     let Health { not_ready, lag, level, problem, unreachable, peers, elections, failed_proposals } = Health::of(node);
-    let member = |MemberStatus { address, votes, missing_entries }| status::Member { address, votes, missing_entries };
+    let member = |MemberStatus { address, votes, missing_entries }| status::Member {
+        lag: lag_of(node, &address),
+        client_address: client_address_of(node, &address),
+        address,
+        votes,
+        missing_entries,
+    };
     let report = Replication {
         address: node.own.address.clone(),
         role: match role {
@@ -128,13 +134,26 @@ fn warning_about(node: &Node, address: &str) -> Option<String> {
     if !is_voter(node.raft.metrics().borrow_watched().membership_config.membership(), id) {
         return Some(format!("{address} does not vote yet"));
     }
+    let missing = lag_of(node, address)?;
+    (missing > MAX_LAG_ENTRIES).then(|| format!("{address} lacks {missing} entries of the log"))
+}
+
+/// How many committed entries a member that responds lacks.
+fn lag_of(node: &Node, address: &str) -> Option<u64> {
+    let id = if address == node.own.address { *node.raft.node_id() } else { node.network.contact(address)?.hello.node };
     // A follower has the leader's figures from its probes.
     let lead = match node.leader() {
         Leader::Remote { address, .. } => node.network.contact(&address)?.hello.lead.clone()?,
         _ => node.own.lead()?,
     };
-    let missing = lead.committed?.1.saturating_sub(lead.acknowledged.get(&id).map_or(0, |(_, index)| *index));
-    (missing > MAX_LAG_ENTRIES).then(|| format!("{address} lacks {missing} entries of the log"))
+    Some(lead.committed?.1.saturating_sub(lead.acknowledged.get(&id).map_or(0, |(_, index)| *index)))
+}
+
+fn client_address_of(node: &Node, address: &str) -> Option<String> {
+    if address == node.own.address {
+        return node.own.client_address.get().cloned();
+    }
+    node.network.contact(address)?.hello.client_address.clone()
 }
 
 /// Why clients should not use this member; `None` if they can.

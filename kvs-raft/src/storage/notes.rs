@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
-use kvs_protocol::archive::Progress;
-use kvs_protocol::channels::{FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, STOPPING_NOTE};
+use kvs_engine::Clock;
+use kvs_protocol::archive::{Flush, Progress};
+use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, STOPPING_NOTE};
+use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::hand_over::Probe;
 
 use crate::base::lock::Lock as _;
@@ -29,11 +31,15 @@ pub(crate) struct Notes {
     stopping: Mutex<BTreeMap<String, u64>>,
     /// Each probe and the time of its last note, oldest first.
     probes: Mutex<Vec<(Probe, u64)>>,
+    /// The flushes, and the restores of some keys.
+    pub(crate) events: RecentEvents,
 }
 
 impl Notes {
     /// Records a note of a committed entry with the time `at`.
-    pub(crate) fn record(&self, Message { channel, payload, .. }: &Message, at: u64) {
+    pub(crate) fn record(&self, Message { channel, payload, .. }: &Message, at: u64, clock: &Clock) {
+        // The times of entries are ahead after the wall clock was set back.
+        let record_event = |kind| self.events.record(at.saturating_sub(clock.lead_ms()), kind);
         match &channel[..] {
             PROGRESS_NOTE => self.archive.store(serde_json::from_slice(payload).ok().map(Arc::new)),
             FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
@@ -45,6 +51,16 @@ impl Notes {
             PROBE_NOTE => {
                 if let Ok(probe) = serde_json::from_slice(payload) {
                     self.record_probe(probe, at);
+                }
+            }
+            FLUSH_NOTE => {
+                if let Ok(Flush { database, keys }) = serde_json::from_slice(payload) {
+                    record_event(EventKind::Flush { database, keys: Some(keys) });
+                }
+            }
+            RESTORE_NOTE => {
+                if let Ok(keys) = serde_json::from_slice(payload) {
+                    record_event(EventKind::Restore { keys: Some(keys) });
                 }
             }
             _ => {}

@@ -192,7 +192,7 @@ fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::R
 fn take_hidden(store: &CurrentStore, message: &Message, at: u64) -> bool {
     match &message.channel {
         channel if channel.starts_with(RECEIPTS) => store.receipts.record(message),
-        channel if channel.starts_with(NOTES) => store.notes.record(message, at),
+        channel if channel.starts_with(NOTES) => store.notes.record(message, at, &store.options.clock),
         _ => return false,
     }
     true

@@ -16,6 +16,7 @@ use crate::health::{Health, State};
 use crate::metrics::{Figures, Metrics};
 use crate::opening::Opened;
 use crate::process_memory;
+use crate::settings::queues::Queues;
 use crate::shared::Shared;
 
 /// The data that the admin port serves.
@@ -42,6 +43,7 @@ pub(crate) struct OpenState {
     pub(crate) volume: Arc<Volume>,
     pub(crate) store: Weak<dyn Store>,
     pub(crate) shared: Weak<Shared>,
+    pub(crate) queues: Queues,
 }
 
 impl AdminState {
@@ -132,6 +134,8 @@ impl AdminState {
             shards,
             replication,
             standby: None,
+            queues: self.open.get().map(|open| self.metrics.queues.status(&open.queues)).unwrap_or_default(),
+            events: self.open.get().map(|open| open.opened.all_events()).unwrap_or_default(),
             statistics,
         }
     }

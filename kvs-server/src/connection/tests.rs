@@ -185,6 +185,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         shards: None,
         allows_flush: true,
         is_durable: true,
+        events: Arc::default(),
     };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
     let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), Arc::default(), false).unwrap();

@@ -31,6 +31,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
@@ -361,6 +362,13 @@ pub(crate) fn record_opened(directory: &Path) {
     {
         tracing::warn!(%error, "cannot update {MARKER_NAME}");
     }
+}
+
+/// When a server first opened the restored data of a directory, in milliseconds since 1970. That was the last change
+/// of the note.
+pub(crate) fn first_opened_ms(directory: &Path) -> Option<u64> {
+    let changed = fs::metadata(directory.join(MARKER_NAME)).ok()?.modified().ok()?;
+    changed.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()
 }
 
 /// Adds the size that the operator grows a volume to, if the error is a full volume. Each attempt asks for more.

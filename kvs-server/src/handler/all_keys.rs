@@ -9,6 +9,7 @@ use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Clock, Mutation, Scan};
 use kvs_protocol::archive::Flush;
+use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 
@@ -30,6 +31,7 @@ pub(super) struct AllKeys {
     clear_lock: ClearLock,
     allows_flush: bool,
     log: Option<GroupLog>,
+    events: Arc<RecentEvents>,
 }
 
 fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
@@ -52,6 +54,7 @@ impl AllKeys {
             clear_lock: ClearLock::default(),
             allows_flush,
             log,
+            events: Arc::clone(&server.events),
         }
     }
 
@@ -195,14 +198,24 @@ impl AllKeys {
         let client_name = Some(&peer.name).filter(|name| !name.is_empty());
         let token_name = peer.token_name.as_deref();
         tracing::info!(client, client_name, token_name, connection, database, "a client flushes {keys}");
-        if let Some(log) = self.log.as_ref().filter(|_| !has_prefix) {
-            let flushed = self.current_stats()?.into_iter().filter(|it| database.is_none_or(|one| one == it.database));
-            // A second flush must not hide the first one from `before-flush`.
-            if let keys @ 1.. = flushed.map(|stats| stats.keys).sum() {
-                for_client(log.mark_flush(Flush { database, keys }))?;
-            }
+        if !has_prefix {
+            self.record_flush(database)?;
         }
         Ok(guard)
+    }
+
+    /// Marks a flush in the log of the group. If that is not possible, only this server has the flush among its events.
+    fn record_flush(&self, database: Option<u8>) -> Result<()> {
+        if let Some(log) = &self.log {
+            let flushed = self.current_stats()?.into_iter().filter(|it| database.is_none_or(|one| one == it.database));
+            let keys = flushed.map(|stats| stats.keys).sum();
+            // A second flush must not hide the first one from `before-flush`.
+            if keys == 0 || for_client(log.mark_flush(Flush { database, keys }))? {
+                return Ok(());
+            }
+        }
+        self.events.record(Clock::default().machine_time(), EventKind::Flush { database, keys: None });
+        Ok(())
     }
 
     fn remove_pages(

@@ -1,5 +1,5 @@
 //! Serves the requests about the Raft log of a group: `log`, which the archiver sends, and `forfeit`. Also writes the
-//! notes by which all members learn of them, of a flush, and of a shutdown.
+//! notes by which all members learn of them, of a flush, of a restore, and of a shutdown.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -9,7 +9,9 @@ use kvs_engine::dynamic::Store;
 use kvs_engine::storage::Storage;
 use kvs_engine::{Completion, Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
-use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, SEAL_REQUEST, STOPPING_NOTE};
+use kvs_protocol::channels::{
+    FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE,
+};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
@@ -55,8 +57,8 @@ impl GroupLog {
     }
 
     /// Marks the place in the log after which a flush removes its first key. A full disk or a leader of an older version
-    /// must not prevent the flush, so it then has no mark.
-    pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<()> {
+    /// must not prevent the flush, so it then has no mark. Returns whether it has one.
+    pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<bool> {
         self.note_if_possible(FLUSH_NOTE, &flush)
     }
 
@@ -82,12 +84,17 @@ impl GroupLog {
 
     /// Writes the files of the response. Returns the index of the last applied entry.
     fn send(&self, request: &LogRequest, target: &dyn Storage) -> kvs_engine::Result<u64> {
-        let LogRequest { after, progress, seal, probe } = request;
+        let LogRequest { after, progress, seal, probe, restored } = request;
         if let Some(probe) = probe {
             self.note(PROBE_NOTE, probe)?;
         }
         seal.iter().try_for_each(|to| self.note(SEAL_REQUEST, to).map(drop))?;
-        progress.iter().try_for_each(|progress| self.note_if_possible(PROGRESS_NOTE, progress))?;
+        if let Some(progress) = progress {
+            self.note_if_possible(PROGRESS_NOTE, progress)?;
+        }
+        if let Some(keys) = restored {
+            self.note_if_possible(RESTORE_NOTE, keys)?;
+        }
         let failed = |error| Error::io("sending the Raft log", error);
         let entries = target.create(ENTRIES_FILE).map_err(failed)?;
         let page = (self.read)(after.as_ref(), &mut |lines| entries.write_at(lines, 0).map(drop))?;
@@ -95,9 +102,11 @@ impl GroupLog {
         Ok(page.head.index)
     }
 
-    fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<()> {
+    /// Returns whether the note is in the log.
+    fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<bool> {
         match self.note(channel, note) {
-            Ok(_) | Err(Error::NoSpace | Error::TooManyFiles) => Ok(()),
+            Ok(outcome) => Ok(Batch::check(outcome).is_ok()),
+            Err(Error::NoSpace | Error::TooManyFiles) => Ok(false),
             Err(error) => Err(error),
         }
     }

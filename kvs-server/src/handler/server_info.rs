@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Shards;
+use kvs_engine::Clock;
 use kvs_engine::dynamic::Store;
+use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::status::{Replication, Role};
 use kvs_protocol::version::commit;
 use kvs_protocol::{Answer, ErrorCode, Info, WireError};
@@ -41,6 +43,8 @@ pub(crate) struct ServerInfo {
     pub(crate) allows_flush: bool,
     /// Whether each write is fsynced before it is acknowledged.
     pub(crate) is_durable: bool,
+    /// The events that only this server has a record of.
+    pub(crate) events: Arc<RecentEvents>,
 }
 
 impl ServerInfo {
@@ -68,6 +72,11 @@ impl ServerInfo {
             sections.insert(name.to_owned(), serde_json::from_value(section).expect("each section is an object"));
         }
         Reply::Direct(Answer::Info(Info { sections }))
+    }
+
+    /// Records an event that happens now.
+    pub(crate) fn record(&self, kind: EventKind) {
+        self.events.record(Clock::default().machine_time(), kind);
     }
 
     /// How many further members have every acknowledged write: the rest of a majority.

@@ -1,8 +1,9 @@
-//! Measures the queues that the settings name, once a second, and passes the results to the metrics.
+//! Measures the queues that the settings name, once a second, and passes the results to the metrics and
+//! to `/status`.
 //!
 //! Invariants:
-//! * a measurement is a read like a client's. So only the leader of the shard that owns a key reports it, and a
-//!   follower that lags reports nothing;
+//! * a measurement is a read like a client's. So only the shard that owns a key reports it, and a follower gets it
+//!   from its leader;
 //! * one measurement runs at a time, and none on a thread that serves clients or scrapes.
 
 use std::sync::{Arc, Weak};
@@ -23,12 +24,13 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>, queues: Queues)
     if queues.is_empty() {
         return;
     }
+    let server = shared.handler.server_info();
     let (scripts, mut strings) = (Arc::default(), Queues::new());
     loop {
         let (sender, mut results) = mpsc::channel(queues.len());
-        let leader = store.upgrade().filter(|_| shared.handler.server_info().may_write());
+        let readable = store.upgrade().filter(|_| !server.has_lost_group());
         let (queues, scripts) = (queues.clone(), Arc::clone(&scripts));
-        tokio::task::spawn_blocking(move || leader.map(|store| measure(&*store, queues, &scripts, &sender)));
+        tokio::task::spawn_blocking(move || readable.map(|store| measure(&*store, queues, &scripts, &sender)));
         let mut depths = Vec::new();
         while let Some((database, key, depth)) = results.recv().await {
             if depth.length.is_none() && strings.insert((database, key.clone())) {
@@ -36,7 +38,7 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>, queues: Queues)
             }
             depths.push((database, key, depth));
         }
-        shared.metrics.queues.set(depths);
+        shared.metrics.queues.set(depths, server.may_write());
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -69,6 +69,7 @@ impl Bench {
             shards: None,
             allows_flush: true,
             is_durable: true,
+            events: Arc::default(),
         };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), Arc::default(), false)
             .expect("the system can start threads");

@@ -83,6 +83,11 @@ pub(crate) async fn group_of(session: &mut Session) -> Result<u64, Error> {
     Ok(fetch(session, LogRequest::default(), |_| ()).await?.head.group)
 }
 
+/// Adds a restore of this many keys to the events of a group.
+pub(crate) async fn announce_restore(session: &mut Session, keys: u64) -> Result<(), Error> {
+    fetch(session, LogRequest { restored: Some(keys), ..LogRequest::default() }, |_| ()).await.map(drop)
+}
+
 fn explain(error: Error) -> Error {
     match error {
         Error::Refused { place, error } if error.code == ErrorCode::UnknownVerb => Error::Refused {

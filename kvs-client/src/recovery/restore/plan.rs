@@ -18,6 +18,7 @@ use crate::connection::shards::{self, Router};
 use crate::error::Error;
 use crate::escape::{self, excerpt};
 use crate::output::{self, Output, print_info};
+use crate::recovery::archive::announce_restore;
 use crate::transfer::collection::{StoreEndpoint, for_each_key};
 use crate::transfer::import::{OldKeys, Survey};
 
@@ -88,6 +89,8 @@ impl KeyRestore<'_> {
         if restored == 0 {
             return Err(Error::Condition(format!("nothing was restored{notes}")));
         }
+        // Best effort: a single server, an older server and a token for some databases all refuse it.
+        let _ = announce_restore(&mut self.session, restored).await;
         (object["restored"], object["kept"], object["undo"], object["done"]) =
             (json!(restored), json!(kept), json!(undo), json!(true));
         self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)

@@ -1,6 +1,7 @@
 // Builds the cards that show the present state: how to connect, hints, the group, and the data of this server.
 
-import { bar, card, dot, element, facts, table } from "./elements.js";
+import { resourceOf, serverAt } from "./addresses.js";
+import { bar, card, code, dot, element, facts, muted, table } from "./elements.js";
 import { age, bytes, count, counted, exactTime, memberName, percent } from "./format.js";
 import { isLate, volumeWarning } from "./verdict.js";
 
@@ -12,9 +13,6 @@ const SLOTS = 16384;
 const SAMPLED_KEYS = 256;
 /** From this used share of the memory on, little is left for the page cache. */
 const MEMORY_WARNING = 0.85;
-
-/** @param {string} text */
-const muted = (text) => element("span", "muted", text);
 
 /** @param {Status} status */
 export function members({ replication: group }) {
@@ -28,20 +26,16 @@ export function members({ replication: group }) {
     return hasLeader ? dot("good", leads ? "leader" : "follower") : dot("warn", "without a leader");
   };
   const sorted = [...group.members].sort((one, other) => one.address.localeCompare(other.address));
-  const rows = sorted.map(({ address, votes, missingEntries }) => {
-    const [isOwn, leads] = [address === group.address, address === group.leader];
-    const lag = missingEntries ?? (leads ? 0 : isOwn ? group.lag : undefined);
-    return [
-      element("span", "address", memberName(address), isOwn && muted(" (this one)")),
-      responds(address) ? role(votes, leads) : dot("bad", "unreachable"),
-      // A new leader has no measure of a member that it has never reached.
-      !responds(address) || !hasLeader
-        ? muted("unknown")
-        : lag === undefined
-          ? muted("see the leader")
-          : counted(lag, "entry", "entries"),
-    ];
-  });
+  const rows = sorted.map(({ address, clientAddress, votes, lag }) => [
+    element(
+      "span",
+      "address",
+      element("div", "", memberName(address), address === group.address && muted(" (this one)")),
+      clientAddress && element("div", "", muted("for clients: "), clientAddress),
+    ),
+    responds(address) ? role(votes, address === group.leader) : dot("bad", "unreachable"),
+    hasLeader && lag !== undefined ? counted(lag, "entry", "entries") : muted("unknown"),
+  ]);
   // Only the leader knows which members have caught up. Another member counts those that it reaches.
   const voters = group.members.filter(({ votes }) => votes);
   const reached = voters.filter(({ address }) => responds(address)).length - Math.floor(voters.length / 2) - 1;
@@ -49,7 +43,10 @@ export function members({ replication: group }) {
   const summary =
     spare < 0
       ? dot("bad", "no majority")
-      : dot(spare ? "good" : "warn", spare ? `${counted(spare, "member")} may fail` : "the next failure stops it");
+      : dot(
+          spare ? "good" : "warn",
+          spare ? `survives the loss of ${counted(spare, "member")}` : "the next failure stops it",
+        );
   return card("Members", [summary], table(["member", "role", "lag"], rows));
 }
 
@@ -103,6 +100,7 @@ export function keys(status, metrics) {
     [element("span", "", `${count(status.keys)} ${scope}`)],
     facts(types.map(([type, number]) => [type, `${isEstimate ? "about " : ""}${count(number)}`])),
     isEstimate && element("p", "muted", "From a sample, which can miss a rare type, such as a few queues."),
+    !status.queues && element("p", "muted", "To see how many jobs wait, name their keys in the setting queues."),
   );
 }
 
@@ -181,20 +179,14 @@ export function archive({ replication }) {
 }
 
 /** @param {Status} status */
-export function connect({ addr, tls, authentication, store, shards }) {
-  const [, bound, port] = /^(.*):(\d+)$/.exec(addr) ?? [];
-  const isOnAllAddresses = bound === "0.0.0.0" || bound === "[::]";
-  // The operator names a store NAMESPACE/NAME, and its Service has the same name.
-  const [, namespace, name] = (isOnAllAddresses && /^([\w-]+)\/([\w-]+)$/.exec(store ?? "")) || [];
-  const host = name ? `${name}.${namespace}.svc` : isOnAllAddresses ? location.hostname : bound;
-  const url = `redis${tls ? "s" : ""}://${authentication ? "default:TOKEN@" : ""}${host}:${port}`;
-  const flags = `${tls ? " --tls-ca CA_FILE" : ""}${authentication ? " --token-file TOKEN_FILE" : ""}`;
-  /** @param {string} text */
-  const code = (text) => element("code", "", text);
+export function connect(status) {
+  const { tls, authentication, store, shards } = status;
+  const { address, flags } = serverAt(status);
+  const url = `redis${tls ? "s" : ""}://${authentication ? "default:TOKEN@" : ""}${address}`;
   /** @type {[string, Node][]} */
   const ways = [
     [shards?.map ? "cluster clients" : "applications", code(url)],
-    ["prompt", code(name ? `kvs-client --store ${store}` : `kvs-client --addr ${host}:${port}${flags}`)],
+    ["prompt", code(resourceOf(status) ? `kvs-client --store ${store}` : `kvs-client ${flags}`)],
   ];
   return card("Connect", [], facts(ways, "commands"));
 }

@@ -15,6 +15,19 @@ export function element(tag, classes, ...children) {
 /** A text behind a coloured dot. @param {string} tone @param {string} text */
 export const dot = (tone, text) => element("span", `dot ${tone}`, text);
 
+/** @param {string} text */
+export const muted = (text) => element("span", "muted", text);
+
+/** A text that one click selects. @param {string} text */
+export const code = (text) => element("code", "", text);
+
+/** An element of an SVG. @param {string} tag @param {Record<string, string>} attributes */
+export function shape(tag, attributes) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
+  return made;
+}
+
 /** @param {string} title @param {Child[]} summary stands beside the title @param {Child[]} content */
 export function card(title, summary, ...content) {
   const made = element("section", "", element("div", "heading", element("h2", "", title), ...summary), ...content);

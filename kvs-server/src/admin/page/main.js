@@ -4,9 +4,11 @@
 
 import * as cards from "./cards.js";
 import { element, show } from "./elements.js";
+import { events } from "./events.js";
 import { age, clock, memberName } from "./format.js";
 import { Metrics } from "./metrics.js";
 import { History } from "./plots.js";
+import { QueueHistory } from "./queues.js";
 import { banner, judge } from "./verdict.js";
 
 const INTERVAL_MS = 1000;
@@ -14,6 +16,7 @@ const INTERVAL_MS = 1000;
 const TIMEOUT_MS = 3000;
 
 const history = new History();
+const queues = new QueueHistory();
 const figures = /** @type {HTMLElement} */ (document.getElementById("figures"));
 /** @type {number | undefined} */
 let answeredAt;
@@ -39,11 +42,12 @@ function announce(verdict) {
 
 /** @param {import("./status").Status} status @param {Metrics} metrics */
 function showState(status, metrics) {
-  const { store, version, engine, pool, uptimeSeconds, replication, addr } = status;
-  name = replication ? memberName(replication.address) : (store ?? addr);
+  const { store, version, commit, engine, pool, uptimeSeconds, replication, addr } = status;
+  const own = replication?.members.find(({ address }) => address === replication.address);
+  name = replication ? memberName(own?.clientAddress ?? addr) : (store ?? addr);
   const parts = [
     store !== name && store,
-    `version ${version}`,
+    `version ${version}${commit ? ` (${commit})` : ""}`,
     `engine ${engine}`,
     `pool ${pool}`,
     `up for ${age(uptimeSeconds)}`,
@@ -52,6 +56,8 @@ function showState(status, metrics) {
   show("server", [element("strong", "", name), element("span", "", ` · ${unbroken.join(" · ")}`)]);
   announce(judge(status));
   history.add(metrics);
+  queues.add(status);
+  show("activity", [queues.card(status), events(status)]);
   show("group", [cards.members(status), cards.shards(status), cards.archive(status)]);
   show("plots", history.cards());
   show("data", [

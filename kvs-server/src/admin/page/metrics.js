@@ -15,6 +15,16 @@ export class Metrics {
     }
   }
 
+  /** A copy without the series whose labels match. @param {RegExp} pattern */
+  without(pattern) {
+    const copy = new Metrics("");
+    for (const [name, series] of this.#series) {
+      const kept = series.filter(({ labels }) => !pattern.test(labels));
+      copy.#series.set(name, kept);
+    }
+    return copy;
+  }
+
   /** The sum of the series of a metric, for each value of a label. @param {string} name @param {string} label */
   by(name, label) {
     /** @type {Map<string, number>} */

@@ -2,7 +2,7 @@
 //
 // Invariants: no line crosses an outage or a restart of the server. The history has at most MAX_READINGS readings.
 
-import { card, dot, element } from "./elements.js";
+import { card, dot, element, shape } from "./elements.js";
 import { clock, count, percent, seconds } from "./format.js";
 import { quantile } from "./metrics.js";
 
@@ -10,8 +10,12 @@ import { quantile } from "./metrics.js";
 const MAX_READINGS = 600;
 const [WIDTH, HEIGHT] = [1000, 100];
 
-/** @param {import("./metrics.js").Metrics} metrics @param {number} run changes with each outage */
-function readingOf(metrics, run) {
+/** The requests of the archiver, of backups and of health checks. Their durations have the label `other`. */
+const OWN_REQUESTS = /\bop="(backup|info|ping|other)"/;
+
+/** @param {import("./metrics.js").Metrics} all @param {number} run changes with each outage */
+function readingOf(all, run) {
+  const metrics = all.without(OWN_REQUESTS);
   const outcomes = metrics.by("kvs_requests_total", "outcome");
   return {
     time: Date.now(),
@@ -135,11 +139,4 @@ const peaks = (values) =>
 function roundedUp(value) {
   const power = 10 ** Math.floor(Math.log10(value));
   return power * ([1, 2, 5].find((digit) => digit * power >= value) ?? 10);
-}
-
-/** @param {string} tag @param {Record<string, string>} attributes */
-function shape(tag, attributes) {
-  const made = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  return made;
 }

@@ -2,6 +2,7 @@
 
 export interface Status {
   version: string;
+  commit?: string;
   state: string;
   addr: string;
   tls: boolean;
@@ -28,16 +29,31 @@ export interface Status {
   volume?: { capacityBytes: number; availableBytes: number };
   replication?: Replication;
   shards?: Shards;
+  queues?: Queue[];
+  events?: Event[];
 }
+
+export interface Queue {
+  database: number;
+  key: string;
+  length: number | null;
+  undelivered?: number;
+}
+
+export type Event = { atMs: number } & (
+  | { kind: "election"; leader: string }
+  | { kind: "flush"; database: number | null; keys: number | null }
+  | { kind: "restore"; keys: number | null }
+  | { kind: "volumeFull" | "volumeFreed" }
+);
 
 export interface Replication {
   address: string;
   role: string;
   leader: string | null;
   spareMembers: number | null;
-  members: { address: string; votes: boolean; missingEntries: number | null }[];
+  members: { address: string; votes: boolean; lag?: number; clientAddress?: string }[];
   notReady: string | null;
-  lag: number;
   problem: string | null;
   unreachable: { address: string; message: string }[];
   warnings?: string[];

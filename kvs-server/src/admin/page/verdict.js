@@ -1,6 +1,7 @@
 // Decides the sentence at the top of the page: whether the server is ready, or why not.
 
 import { element } from "./elements.js";
+import { recentFlush } from "./events.js";
 import { counted, percent } from "./format.js";
 
 /** @typedef {[tone: string, title: string, ...details: (string | null | undefined)[]]} Verdict */
@@ -21,7 +22,8 @@ const STATES = {
 };
 
 /** @param {import("./status").Status} status @returns {Verdict} */
-export function judge({ state, replication, shards, readOnly, damagedSegments, volume, sync }) {
+export function judge(status) {
+  const { state, replication, shards, readOnly, damagedSegments, volume, sync } = status;
   if (state !== "ready") return STATES[state] ?? ["bad", `Not ready: ${state}`];
   const silent = replication?.unreachable.map(({ message }) => message) ?? [];
   const ofGroup = [replication?.problem, ...silent];
@@ -33,6 +35,8 @@ export function judge({ state, replication, shards, readOnly, damagedSegments, v
   if (readOnly) return ["bad", "The volume is full", "Writes that add data are refused. Enlarge it, or remove keys."];
   if (damagedSegments)
     return ["bad", `Ready, with ${counted(damagedSegments, "damaged file")}`, "See the server's log."];
+  const flush = recentFlush(status);
+  if (flush) return ["warn", "Ready, but keys were flushed", flush, "If that was a mistake, see Events.", ...ofGroup];
   if (silent.length) return ["warn", `Ready, without ${counted(silent.length, "member")}`, ...ofGroup];
   if (ofShards) return ["warn", "Ready, but the shards need attention", ofShards];
   if (shards && !shards.slots) return ["warn", "Ready, but without slots", "This shard has no keys to serve."];
@@ -42,7 +46,7 @@ export function judge({ state, replication, shards, readOnly, damagedSegments, v
   if (replication?.archive && isLate(replication.archive))
     return ["warn", "Ready, but the archive is behind", replication.archive.problem ?? "Is the archiver running?"];
   if (replication?.warnings) return ["warn", "Ready, but the store needs attention", ...replication.warnings];
-  const where = (replication?.members.length ?? 0) > 1 ? "on the disks of most members" : "on disk";
+  const where = (replication?.members.length ?? 0) > 1 ? "on the disks of a majority" : "on disk";
   const isDurable = sync === "always" || replication;
   return [
     "good",

@@ -1,0 +1,36 @@
+//! Records elections and a full volume for the status page. It compares the server's state once a second, so it can
+//! miss a state that lasts less long.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use kvs_engine::dynamic::Store;
+use kvs_protocol::events::EventKind;
+
+use crate::handler::server_info::ServerInfo;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the task is aborted.
+pub(super) async fn run(server: &ServerInfo, store: Weak<dyn Store>) {
+    let mut was_full = false;
+    // The last term in which this member had a leader.
+    let mut led_term = None;
+    loop {
+        let is_full = store.upgrade().is_some_and(|store| store.stats().read_only);
+        if is_full != was_full {
+            server.record(if is_full { EventKind::VolumeFull } else { EventKind::VolumeFreed });
+            was_full = is_full;
+        }
+        if let Some(status) = (server.replication)()
+            && let Some(leader) = status.leader
+        {
+            // The first leader that a member finds may have been elected long ago.
+            if led_term.is_some_and(|term| term != status.term) {
+                server.record(EventKind::Election { leader });
+            }
+            led_term = Some(status.term);
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
