@@ -112,6 +112,17 @@ impl Running {
         Ok(total)
     }
 
+    /// Reads the files of our servers into the page cache. Some machines drop idle pages although memory is free, and a
+    /// slow disk would then measure that setting.
+    pub fn cache_files(&self) -> Result<()> {
+        for server in std::iter::once(self).chain(&self.followers) {
+            if server.contestant == Contestant::Ours {
+                read_files(&server.directory.join("data"))?;
+            }
+        }
+        Ok(())
+    }
+
     /// The median time of a small write and its fsync on the server's disk, without the server.
     pub fn fsync_us(&self) -> Result<f64> {
         let mut probe = machine::Probe::new(&self.directory.join("probe"))?;
@@ -298,6 +309,19 @@ fn file_bytes(directory: &Path, extension: &str) -> Result<u64> {
         }
     }
     Ok(bytes)
+}
+
+/// Reads the files in a directory and its subdirectories, except those that a compaction deletes meanwhile.
+fn read_files(directory: &Path) -> Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            read_files(&path)?;
+        } else if let Ok(mut file) = File::open(&path) {
+            std::io::copy(&mut file, &mut std::io::sink())?;
+        }
+    }
+    Ok(())
 }
 
 /// A loopback address with a free port, on an emulated host or on this one.
