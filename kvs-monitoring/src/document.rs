@@ -1,13 +1,12 @@
 //! Generates the text of docs/metrics.md and docs/dashboards.md. The metrics page has tables of the server's and the
-//! operator's metrics, with the alerts and dashboards that use each metric.
+//! operator's metrics.
 
 use std::fmt::Write as _;
 
 use kvs_protocol::metric::{Kind, Metric};
 
 use crate::dashboards;
-use crate::metrics::{PROCESS, uses};
-use crate::rules::{ALERTS, RECORDED};
+use crate::metrics::PROCESS;
 
 /// The section of docs/dashboards.md on the first row of the overview.
 const TILES: &str = "
@@ -89,12 +88,9 @@ pub fn dashboards() -> String {
 }
 
 fn section(text: &mut String, title: &str, metrics: &[Metric]) {
-    let _ = write!(
-        text,
-        "\n## {title}\n\n| metric | kind, unit | labels | meaning | question that it answers | used by |\n|---|---|---|---|---|---|\n"
-    );
+    let _ = write!(text, "\n## {title}\n\n| metric | kind, unit | labels | meaning |\n|---|---|---|---|\n");
     for metric in metrics {
-        let Metric { name, kind, unit, labels, help, question } = metric;
+        let Metric { name, kind, unit, labels, help, .. } = metric;
         let kind = match kind {
             Kind::Counter => "counter".to_owned(),
             Kind::Gauge => "gauge".to_owned(),
@@ -104,25 +100,6 @@ fn section(text: &mut String, title: &str, metrics: &[Metric]) {
             }
         };
         let labels: Vec<String> = labels.iter().map(|label| format!("`{label}`")).collect();
-        let _ = writeln!(
-            text,
-            "| `{name}` | {kind}, {} | {} | {help} | {question} | {} |",
-            unit.as_str(),
-            labels.join(", "),
-            users(metric).join(", ")
-        );
+        let _ = writeln!(text, "| `{name}` | {kind}, {} | {} | {help} |", unit.as_str(), labels.join(", "));
     }
-}
-
-/// The dashboards and alerts that use a metric.
-fn users(metric: &Metric) -> Vec<&'static str> {
-    let has_panel = |dashboard: &&&dashboards::Dashboard| {
-        dashboard.panels.iter().flat_map(|panel| panel.queries).any(|(expression, _)| uses(expression, metric))
-    };
-    let mut users: Vec<&str> = dashboards::ALL.iter().filter(has_panel).map(|dashboard| dashboard.name).collect();
-    let recorded: Vec<&str> =
-        RECORDED.iter().filter(|recorded| uses(recorded.expression, metric)).map(|recorded| recorded.name).collect();
-    let asks = |expression: &str| uses(expression, metric) || recorded.iter().any(|name| expression.contains(name));
-    users.extend(ALERTS.iter().filter(|alert| asks(alert.expression)).map(|alert| alert.name));
-    users
 }
