@@ -61,16 +61,16 @@ fn a_refused_flush_is_no_event() {
 #[test]
 fn a_start_with_restored_data_is_an_event() {
     let here = tempdir().unwrap();
-    let source = here.path().join("source");
     let backup = here.path().join("backup");
     let restored = here.path().join("restored");
-    Process::start(&source, &[]).stop();
+    Process::start(here.path(), &["--data-dir", "source"]).stop();
+    let source = here.path().join("source");
     let (code, _, errors) = output(command().arg("backup").arg("--data-dir").arg(&source).arg("--to").arg(&backup));
     assert_eq!(code, Some(0), "{errors}");
     let (code, _, errors) =
         output(command().arg("restore").arg("--from").arg(&backup).arg("--data-dir").arg(&restored));
     assert_eq!(code, Some(0), "{errors}");
 
-    let server = Process::start(&restored, &[]);
+    let server = Process::start(here.path(), &["--data-dir", "restored"]);
     assert_eq!(kinds_in(&server.admin("/status").1), [EventKind::Restore { keys: None }]);
 }

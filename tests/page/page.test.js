@@ -152,7 +152,7 @@ test("three members show a failover, and then the loss of their majority", async
 
 test("a follower shows a queue, a flush, and a command that undoes the flush", async (context) => {
   const servers = serversOf(context);
-  const leader = await servers.startGroup("--queues", "mail,db1=events,text");
+  const leader = await servers.startGroup("--queues", "mail,reports,db1=events,text");
   const watched = (leader + 1) % 3;
   servers.client(leader, "archive", "ARCHIVE_DIRECTORY", "--interval", "1s");
   const { page, card, says, shows, check } = await open(context, servers.url(watched));
@@ -173,11 +173,11 @@ test("a follower shows a queue, a flush, and a command that undoes the flush", a
   await check("flushed");
   const commands = card("Events").locator("code");
   assert.match(await commands.textContent(), / --until before-flush$/);
-  // A flush of another database turns the first command into one with a time.
-  servers.run(leader, "SELECT 1\nFLUSHDB\n");
-  await shows("Events", /database 1: 1 key.*database 0.*before-flush@/);
+  // A second mistake. Each command must bring back the keys of its own flush.
+  servers.run(leader, "RPUSH reports a b\nFLUSHDB\n");
+  await shows("Events", /database 0: 1 key.*database 0: 3 keys.*before-flush@/);
   for (const command of await commands.allTextContents()) servers.shell(`${command} --yes`);
-  await shows("Queues", /mail200.*db1=events1 undelivered/);
+  await shows("Queues", /mail200.*reports2/);
   await shows("Events", /restored 3 keys.*restored 1 key/);
   await says("Ready");
   await check("restored");
@@ -206,7 +206,7 @@ test("a flush comes with the command of its deployment", async (context) => {
   await servers.until(0);
   servers.run(0, "SET key value\nFLUSHALL\n");
   const { page, shows } = await open(context, servers.url(0));
-  await shows("Events", /flushed all databases\.This store has no archive.*--from BACKUP_DIRECTORY --db 0$/);
+  await shows("Events", /flushed all databases\.[\d :-]+This store has no archive.*--from BACKUP_DIRECTORY --db 0$/);
   // The status of the second shard of a KvsStore with an archive.
   const status = await servers.until(0);
   const archive = { rangeMs: [1, Date.now()], gaps: 0 };

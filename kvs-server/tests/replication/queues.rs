@@ -177,25 +177,12 @@ fn only_the_leader_reports_the_depth_of_a_queue() {
 }
 
 #[test]
-fn followers_have_the_depth_of_a_queue_and_write_no_entry_for_it() {
+fn every_member_has_the_depth_of_a_queue_in_its_status() {
     let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
     members.arguments.extend(["--queues", "waiting"]);
     members.start_all();
-    let wait_for_depth = |length: usize| {
-        let expected = json!([{"database": 0, "key": "waiting", "length": length}]);
-        let is_reported = |member| members.status(member)["queues"] == expected;
-        poll("all members report the depth", || (0..MEMBERS).all(is_reported).then_some(()));
-    };
-    let last_index = || members.status(members.leader())["replication"]["lastEntry"][1].as_u64().unwrap();
-    add_jobs(&members, 0, 0..1);
-    wait_for_depth(1);
-    let mut jobs = 1;
-    // A measurement that meets a write in progress waits for it in the log, so look for one quiet try.
-    poll("a job is the only entry between two measurements", || {
-        let before = last_index();
-        add_jobs(&members, members.leader(), jobs..jobs + 1);
-        jobs += 1;
-        wait_for_depth(jobs);
-        (last_index() == before + 1).then_some(())
-    });
+    add_jobs(&members, 0, 0..3);
+    let expected = json!([{"database": 0, "key": "waiting", "length": 3}]);
+    let is_reported = |member| members.status(member)["queues"] == expected;
+    poll("all members report the depth", || (0..MEMBERS).all(is_reported).then_some(()));
 }

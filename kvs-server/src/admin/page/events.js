@@ -10,6 +10,8 @@ import { age, counted, exactTime, memberName } from "./format.js";
 
 /** How long the top of the page warns of a flush, in milliseconds. */
 const FLUSH_WARNING_MS = 600_000;
+/** `before-flush` goes back before all flushes that follow each other within this many milliseconds. */
+const ONE_FLUSH_MS = 10_000;
 
 /** @param {Event} event @returns {[tone: string, text: string]} */
 function describe(event) {
@@ -42,9 +44,11 @@ export function recentFlush({ events = [] }) {
  * @param {Flush} flush @param {Status} status
  */
 function until(flush, { events = [] }) {
-  if (flush.keys === null) return `"${exactTime(flush.atMs - 1)}"`;
-  const latest = events.filter(({ kind }) => kind === "flush").at(-1);
-  return flush === latest ? "before-flush" : `"before-flush@${exactTime(flush.atMs)}"`;
+  const flushes = events.filter(({ kind }) => kind === "flush");
+  const previous = flushes[flushes.indexOf(flush) - 1];
+  const followsClosely = previous && flush.atMs - previous.atMs <= ONE_FLUSH_MS;
+  if (flush.keys === null || followsClosely) return `"${exactTime(flush.atMs - 1)}"`;
+  return flush === flushes.at(-1) ? "before-flush" : `"before-flush@${exactTime(flush.atMs)}"`;
 }
 
 /** The command that brings back the keys of a flush, after its explanation. @param {Flush} flush @param {Status} status */
@@ -75,7 +79,8 @@ export function events(status) {
       event.kind === "flush" && element("p", "", ...undo(event, status)),
     ),
   );
-  if (items.length) return card("Events", [], element("ul", "events", ...items.reverse()));
-  const none = `No election, flush, restore or full volume since this server started, ${age(status.uptimeSeconds)} ago.`;
-  return card("Events", [], element("p", "muted", none));
+  const list = items.length
+    ? element("ul", "events", ...items.reverse())
+    : element("p", "muted", "No election, flush, restore or full volume.");
+  return card("Events", [muted(`since this server started, ${age(status.uptimeSeconds)} ago`)], list);
 }
