@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Barrier, Mutex, mpsc};
+use std::sync::{Arc, Barrier, Mutex, RwLock, mpsc};
 use std::time::{Duration, Instant};
 
 use kvs_server::pool::{
@@ -224,12 +224,13 @@ fn a_full_queue_rejects_jobs_until_it_drains() {
 #[test]
 fn the_naive_pool_runs_a_bounded_number_of_threads() {
     let pool = NaivePool::new(1).unwrap();
-    let gate = Arc::new(Mutex::new(()));
-    let closed = gate.lock().unwrap();
+    // Readers pass together. With a mutex, each thread would wait for the scheduler to run the one before it.
+    let gate = Arc::new(RwLock::new(()));
+    let closed = gate.write().unwrap();
     let mut taken = 0;
     while taken <= MAX_NAIVE_THREADS {
         let gate = Arc::clone(&gate);
-        if pool.spawn(move || drop(gate.lock())).is_err() {
+        if pool.spawn(move || drop(gate.read())).is_err() {
             break;
         }
         taken += 1;
