@@ -8,7 +8,7 @@ stop: ## stops everything that `run` started, and keeps the data
 	@scripts/run stop
 images: ## builds unoptimized images for trying the store in your own cluster
 	@scripts/images quick
-dist: ## writes the optimized packages, images, charts and manifests into dist/; optional: REGISTRY, DOWNLOAD_URL, SOURCE_URL
+dist: ## writes the optimized packages, images, charts and manifests into dist/; optional: REGISTRY, DOWNLOAD_URL, SOURCE_URL, PGO=1
 	@scripts/dist
 up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
 	@MONITORING=$(MONITORING) scripts/up

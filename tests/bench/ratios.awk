@@ -46,7 +46,7 @@ END {
   printf "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" font-family=\"sans-serif\" font-size=\"13\">\n", width, height
   printf "<rect width=\"%d\" height=\"%d\" fill=\"white\"/>\n", width, height
   printf "%s", text(12, 26, "font-size=\"16\" font-weight=\"bold\"", "Our rate divided by the peer's, with every write on disk")
-  printf "%s", text(12, 46, "fill=\"" grey "\"", "A bar reaches from our worst measurement to our best. <tspan fill=\"" faster "\">Blue is faster</tspan>, and <tspan fill=\"" slower "\">orange is slower</tspan>.")
+  printf "%s", text(12, 46, "fill=\"" grey "\"", "A bar reaches from our worst load of its kind to our best. <tspan fill=\"" faster "\">Blue is faster</tspan>, and <tspan fill=\"" slower "\">orange is slower</tspan>.")
   for (setting = 1; setting <= 3; setting++) {
     one = position(setting, 1)
     printf "<rect x=\"%d\" y=\"62\" width=\"%d\" height=\"%d\" rx=\"6\" fill=\"#f4f6f9\"/>\n", one - 110, column - 8, height - 70
