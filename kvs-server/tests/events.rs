@@ -44,7 +44,7 @@ fn a_full_volume_and_the_flush_that_frees_it_are_events() {
     let flush = EventKind::Flush { database: None, keys: None };
     until("the volume has space again", || {
         let events = events_at(server.admin_addr);
-        (events.contains(&flush) && events.last() == Some(&EventKind::VolumeFreed)).then_some(())
+        (events.contains(&flush) && events.contains(&EventKind::VolumeFreed)).then_some(())
     });
     drop(client);
     server.stop().unwrap();

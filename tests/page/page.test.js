@@ -89,6 +89,7 @@ test("one server shows its figures, and none while it does not answer", async (c
   servers.client(0, "redis", "BLPOP", "secret-jobs", "0");
   await shows("Connections", "blocked 1");
   await shows("Compaction", "idle");
+  await shows("Events", "No election");
   servers.load(0, "--rate", "100", "--keys", "1000");
   await shows("Keys", /stringabout \d/);
   assert.doesNotMatch(await card("Keys").textContent(), /list/);
@@ -137,7 +138,6 @@ test("three members show a failover, and then the loss of their majority", async
   await shows("Members", `${servers.peer(watched)} (this one)`);
   // The page of a follower has the address for clients and the lag of each member.
   for (const member of [0, 1, 2]) await shows("Members", new RegExp(`${servers.addr(member)}[a-z]+\\d+ entr`));
-  await shows("Events", "No election");
   await servers.kill(leader);
   await says("Ready, without 1 member");
   await shows("Members", `${servers.peer(leader)}unreachableunknown`);
