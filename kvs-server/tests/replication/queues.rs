@@ -183,6 +183,7 @@ fn every_member_has_the_depth_of_a_queue_in_its_status() {
     members.start_all();
     add_jobs(&members, 0, 0..3);
     let expected = json!([{"database": 0, "key": "waiting", "length": 3}]);
-    let is_reported = |member| members.status(member)["queues"] == expected;
+    let status = |member| serde_json::from_str::<Value>(&members.admin(member, "/status").1).unwrap_or_default();
+    let is_reported = |member| status(member)["queues"] == expected;
     poll("all members report the depth", || (0..MEMBERS).all(is_reported).then_some(()));
 }
