@@ -4,7 +4,7 @@
 #   openssl rand -hex 32 >deploy/members.secret
 #   docker compose --file deploy/compose-three-members.yaml up --detach
 x-member: &member
-  image: localhost/aryavarth/kvs-server:0.6.0
+  image: localhost/aryavarth/kvs-server:0.7.0
   environment:
     # Only this machine and the containers of this file can connect. Set a token before you publish a port elsewhere.
     KVS_ALLOW_UNAUTHENTICATED: "true"
