@@ -223,7 +223,7 @@ impl Resolved {
         }
         if let Some(ListedFlush { at_ms, flush, .. }) = self.earlier_flush {
             let time = zone.exact(at_ms);
-            lines.push(format!("earlier flush: {}; --until before-flush@{time} restores those", describe(flush)));
+            lines.push(format!("earlier flush: {}; --until before-flush@{time} goes back before it", describe(flush)));
         }
         lines
     }
