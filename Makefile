@@ -12,7 +12,7 @@ dist: ## writes the optimized packages, images, charts and manifests into dist/;
 	@scripts/dist
 up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
 	@MONITORING=$(MONITORING) scripts/up
-down: ## deletes everything that `up` created
+down: ## deletes everything that `up` created, and the remains of an interrupted `test-all`
 	@scripts/down
 test: ## runs the tests that need only Rust and a C++ compiler, and no root
 	@tests/bin/test
