@@ -30,7 +30,8 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
             // A group already exists. Its leader will add this member, unless the group has lost its majority.
             if node.hello().has_data {
                 return Err(format!(
-                    "{address} belongs to another group; if that group is lost, empty its data directory"
+                    "{address} belongs to another group; to join it, empty this member's data directory; to keep this \
+                     member's data instead, as after a restore, empty those of all other members"
                 ));
             }
             return Ok(());

@@ -195,7 +195,10 @@ fn check_data(node: &Node, members: &Membership, address: &str, hello: &Hello) -
         return Err(format!("{address} has the data of another group; empty its data directory"));
     }
     if hello.has_data && !hello.has_group {
-        return Err(format!("{address} has data that the group does not have; empty its data directory"));
+        return Err(format!(
+            "{address} has data that the group does not have; empty its data directory; to keep that data instead, as \
+             after a restore, empty those of all other members"
+        ));
     }
     Ok(())
 }

@@ -3,11 +3,12 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::process::Command;
+use std::sync::atomic::Ordering;
 
 use serde_json::json;
 
 use crate::replication::clients::ask;
-use crate::replication::group::{MEMBERS, Members};
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::replication::impairments::{Impairment, impair};
 use crate::replication::network::Network;
 use crate::support::output;
@@ -115,6 +116,36 @@ fn old_data_at_a_new_address_is_noticed() {
             members.start_one(number);
         }
     });
+}
+
+/// No member can know which side is right, and the user who deletes the wrong one loses a restore or the store.
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn both_sides_name_both_choices_if_a_member_has_data_of_its_own() {
+    let members = Members::start();
+    members.wait_until_whole();
+    members.take(0).kill();
+    std::fs::remove_dir_all(members.data(0)).unwrap();
+    members.listed.store(0, Ordering::SeqCst);
+    members.start_one(0);
+    ask(&members, 0, &json!({"set": {"key": "marker", "value": MARKER}}));
+    members.take(0).stop();
+    members.listed.store(MEMBERS, Ordering::SeqCst);
+    members.start_one(0);
+
+    for (member, choice) in [(0, "empty this member's data directory"), (members.leader(), "empty its data directory")]
+    {
+        let problem = poll("the member names the conflict", || {
+            members.status(member)["problem"].as_str().filter(|text| text.contains("empty")).map(str::to_owned)
+        });
+        assert!(problem.contains(choice) && problem.contains("restore, empty those of all other members"), "{problem}");
+    }
+
+    (1..MEMBERS).for_each(|number| members.take(number).kill());
+    (1..MEMBERS).for_each(|number| std::fs::remove_dir_all(members.data(number)).unwrap());
+    (1..MEMBERS).for_each(|number| members.start_one(number));
+    members.wait_until_whole();
+    assert_eq!(ask(&members, 2, &json!({"get": {"key": "marker"}})), MARKER);
 }
 
 #[test]
