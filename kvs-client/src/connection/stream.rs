@@ -81,7 +81,7 @@ impl Connection {
         response.body.map(|_| ()).map_err(|error| match error.code {
             // A server that has no tokens configured refuses `auth` with `invalid_request`.
             ErrorCode::InvalidRequest => Error::Security(format!(
-                "{} {NEEDS_NO_TOKEN}; leave --token-file and KVS_TOKEN_FILE out, or check the address",
+                "{} {NEEDS_NO_TOKEN}; give none in --token-file, KVS_TOKEN_FILE or the URL, or check the address",
                 self.place
             )),
             _ => Error::Refused { place: self.place.clone(), error },
