@@ -264,7 +264,7 @@ impl Restore {
             last_writes.advice().filter(|_| !self.json).iter().fold(line, |line, advice| format!("{line}\n{advice}"));
         Ok(match in_place::leftovers(data_dir).first().filter(|_| !self.json) {
             Some(kept) => format!(
-                "{line}\nthe former data is in {}, which the server deletes when it serves; rename it to keep it",
+                "{line}\nthe former data is in {}, which the server deletes when it serves, if it may; rename it to keep it",
                 kept.display()
             ),
             None => line,
