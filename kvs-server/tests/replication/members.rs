@@ -24,7 +24,7 @@ const AWAY: Duration = Duration::from_millis(2_000);
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
     let members = Members::start();
-    let wanted = sized(2_000, 15_000, 150_000);
+    let wanted = sized(2_000, 15_000, 500_000);
     let (mut kills, mut pauses) = (0, 0);
     work_during(&members, |histories| {
         for round in 0.. {
