@@ -19,7 +19,7 @@ use crate::settings::arguments::Arguments;
 
 /// The server of Aryavarth KVS, a persistent key-value store
 ///
-/// Without a command, the server starts. The commands work on the data of a store that no server has open. SIGHUP
+/// Without a command, the server starts. Most commands work on the data of a store that no server has open. SIGHUP
 /// reloads the configuration, SIGTERM shuts the server down gracefully.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version = long_version(), max_term_width = 110, args_conflicts_with_subcommands = true)]

@@ -38,7 +38,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/\n  kvs-client export --to-redis 127.0.0.1:6379"
     )]
     Export(ExportFlags),
-    /// Back up a running store into a directory or into object storage, for `kvs-server restore`
+    /// Back up a running store into a directory or into object storage
     #[command(
         after_help = "Examples:\n  kvs-client backup monday\n  kvs-client backup tuesday --remove monday\n  kvs-client backup s3://backups/orders/monday"
     )]
