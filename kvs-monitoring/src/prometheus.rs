@@ -89,8 +89,22 @@ impl Prometheus {
     /// # Errors
     /// [`Error::Missing`], [`Error::Start`], [`Error::Io`].
     pub fn start(directory: &Path, targets: &[Target], rules: &str) -> Result<Self, Error> {
+        Self::start_scraping_every(Duration::from_millis(500), directory, targets, rules)
+    }
+
+    /// Like [`start`](Self::start). The interval is also the time limit of a scrape.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub fn start_scraping_every(
+        interval: Duration,
+        directory: &Path,
+        targets: &[Target],
+        rules: &str,
+    ) -> Result<Self, Error> {
         fs::write(directory.join("rules.yaml"), rules)?;
-        Self::start_with(directory, &configuration(targets))
+        Self::start_with(directory, &configuration(interval, targets))
     }
 
     /// Writes `configuration` to prometheus.yaml in `directory`, and starts a Prometheus there. Any file that the
@@ -147,9 +161,11 @@ impl Drop for Prometheus {
     }
 }
 
-fn configuration(targets: &[Target]) -> String {
-    let mut text = String::from(
-        "global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\nrule_files: [rules.yaml]\nscrape_configs:\n",
+fn configuration(interval: Duration, targets: &[Target]) -> String {
+    let interval = format!("{}ms", interval.as_millis());
+    let mut text = format!(
+        "global: {{scrape_interval: {interval}, scrape_timeout: {interval}, evaluation_interval: {interval}}}\n\
+         rule_files: [rules.yaml]\nscrape_configs:\n",
     );
     for job in ["kvs-server", "kvs-operator"] {
         let of_job: Vec<&Target> = targets.iter().filter(|target| target.job == job).collect();

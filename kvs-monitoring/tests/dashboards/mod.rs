@@ -31,6 +31,14 @@ use tempfile::tempdir;
 const MAX_SERIES: usize = 700;
 /// The number of scrapes whose duration the test measures.
 const SCRAPES: usize = 100;
+/// Long enough for a busy machine. If a scrape takes longer, the server's series are missing until the next one.
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(4);
+/// The dashboards compute rates over this time, which holds several scrapes.
+const RANGE: &str = "30s";
+/// Divides the durations in rules, so that five minutes become [`RANGE`].
+const SCALE: u32 = 10;
+/// The time that the picture shows. It computes rates over a sixth of that.
+const PICTURE_SECONDS: u32 = 180;
 
 /// Checks the metrics in `text` with promtool, and returns promtool's findings.
 fn judge(text: &str) -> String {
@@ -133,7 +141,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     operator.metrics.count_backups_of(backups(), reflector::store().0);
     let mut targets = vec![server.target(), operator.target()];
     targets.extend(group.iter().map(Server::target));
-    let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(60)).unwrap();
+    let prometheus =
+        Prometheus::start_scraping_every(SCRAPE_INTERVAL, directory.path(), &targets, &rule_file(SCALE)).unwrap();
 
     // Generate four kinds of load: reads, overwrites (to trigger compaction), replicated writes and failing requests.
     let load = [
@@ -149,8 +158,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     // Retry, because a scrape or a rule may be late.
     let deadline = Instant::now() + WAIT_LIMIT;
     let questions = loop {
-        std::thread::sleep(Duration::from_millis(500));
-        let mut asked = ask::everything(&prometheus.api, 60, "5s").unwrap();
+        std::thread::sleep(SCRAPE_INTERVAL);
+        let mut asked = ask::everything(&prometheus.api, SCALE, RANGE).unwrap();
         for metric in all() {
             let name = if matches!(metric.kind, kvs_protocol::metric::Kind::Histogram { .. }) {
                 format!("{}_count", metric.name)
@@ -164,7 +173,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         // These panels may be empty, but not with a group and failing requests.
         let overview = dashboards::ALL[0];
         let panels = overview.panels.iter().filter(|panel| panel.may_be_empty);
-        for query in panels.flat_map(|panel| panel.queries).map(|(query, _)| overview.filled_in(query, "5s")) {
+        for query in panels.flat_map(|panel| panel.queries).map(|(query, _)| overview.filled_in(query, RANGE)) {
             if !prometheus.api.query(&query).unwrap().iter().any(|series| series.points[0].1.is_finite()) {
                 asked.silent.push(query);
             }
@@ -176,7 +185,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     };
 
     until("the tiles show the real servers", || {
-        let text = picture::draw_part(dashboards::ALL[0], &prometheus.api, 5, SystemTime::now(), 1).unwrap();
+        let text =
+            picture::draw_part(dashboards::ALL[0], &prometheus.api, PICTURE_SECONDS, SystemTime::now(), 1).unwrap();
         // The operator reports one more store, which has no pod.
         let has_tiles =
             [">4 of 5<", ">none in store-1-0<", ">no TLS<", ">not every store<"].iter().all(|tile| text.contains(tile));
