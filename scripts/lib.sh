@@ -234,7 +234,7 @@ step() {
     printf 'FAIL  %s (%s, exit status %s)\n' "$title" "$(clock $((SECONDS - began)))" $status
     # In a long run, a failed test is often not among the last lines. The message of a panic follows the line with its
     # location.
-    grep -anE -A 1 '^(test|story) .*FAILED$|^FAIL |panicked at' "$log" | head -n 40 | cut -c 1-600 | sed 's/^/      line /' || true
+    grep -anE -A 3 '^(test|story) .*FAILED$|^FAIL |panicked at' "$log" | head -n 40 | cut -c 1-600 | sed 's/^/      line /' || true
     tail -n 30 "$log" | sed 's/^/      /'
     printf '      the whole log: %s\n' "$log"
     printf '      next: %s\n' "${hint:-fix the problem in the log, then run $self again; finished steps are kept}"
