@@ -22,6 +22,9 @@ pub const MAX_LAG_BYTES: usize = 8 * 1024 * 1024;
 pub(crate) const MAX_HELD_MESSAGE_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum memory of the subscriptions of one connection, in bytes. It is enough for 100,000 channels.
 pub const MAX_SUBSCRIBED_BYTES: usize = 48 * 1024 * 1024;
+/// Maximum number of requests in the slow log: enough to analyse an incident, at a few hundred bytes each.
+#[doc(hidden)]
+pub const SLOW_LOG_ENTRIES: usize = 128;
 /// The default time limit of a script. Other writes wait while it runs, and many clients time out after 5 s.
 #[doc(hidden)]
 pub const DEFAULT_SCRIPT_TIME: std::time::Duration = std::time::Duration::from_secs(5);

@@ -56,6 +56,24 @@ fn commands_are_counted_by_name() {
     assert!(has_line_with(&statistics, &["cmdstat_lpush:", "failed_calls=1"]), "{statistics}");
 }
 
+/// Datadog's check and django-redisboard read these names.
+#[test]
+fn monitors_find_their_settings_and_fields() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    let mut client = Client::connect(server.addr);
+
+    let info = text(client.run("INFO"));
+    let limit = info.lines().find_map(|line| line.strip_prefix("maxclients:")).unwrap();
+    for (name, value) in [("maxclients", limit), ("slowlog-max-len", "128")] {
+        assert_eq!(client.ask(&["CONFIG", "GET", name]), Reply::Array(vec![bulk(name), bulk(value)]));
+    }
+
+    assert_names(&info, &["used_cpu_sys:", "used_cpu_user:", "uptime_in_seconds:", "total_commands_processed:"]);
+    assert_names(&info, &["used_cpu_sys_children:0\r\n", "used_cpu_user_children:0\r\n"]);
+    assert_names(&info, &["used_memory_scripts_human:0.00K", "maxmemory_human:0B", "maxmemory_policy:noeviction"]);
+}
+
 #[test]
 fn the_slow_log_names_the_command_and_its_client_but_no_key() {
     let here = tempdir().unwrap();

@@ -69,7 +69,7 @@ fn scenario() -> Vec<(Vec<u8>, Reply)> {
         (words(["CONFIG", "GET", "S*ve"]), array([bulk("save"), bulk("")])),
         (words(["CONFIG", "GET", "nothing"]), array([])),
         (
-            words(["CONFIG", "GET", "save", "*memory", "s*"]),
+            words(["CONFIG", "GET", "save", "*memory", "sa*"]),
             array([bulk("maxmemory"), bulk("0"), bulk("save"), bulk("")]),
         ),
         (words(["FLUSHDB", "ASYNC"]), ok()),

@@ -7,6 +7,7 @@ use kvs_protocol::resp::Pattern;
 use crate::args::Args;
 use crate::channels::notifications::Classes;
 use crate::host::{Host, SlowEntry};
+use crate::limits::SLOW_LOG_ENTRIES;
 use crate::row::{Coverage, INSPECT, MANAGE, OPEN, Pace, Row, Run, group_row, member_row, parent_row};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -32,15 +33,20 @@ pub(super) const ROWS: &[Row] = &[
     ], "Reads the slow log."),
 ];
 
-/// The settings that `CONFIG GET` returns, because client libraries request them when they connect. The values reflect
-/// that this server never evicts keys.
-const SETTINGS: &[(&str, &str)] = &[
-    ("appendonly", "yes"),
-    ("databases", "16"),
-    ("maxmemory", "0"),
-    ("maxmemory-policy", "noeviction"),
-    (NOTIFICATIONS, ""),
-    ("save", ""),
+/// Returns the value of a setting; `None` if the host does not have it.
+type ReadSetting = fn(&dyn Host) -> Option<String>;
+
+/// The settings that `CONFIG GET` returns, because client libraries and monitors request them. The values reflect that
+/// this server evicts no keys by default.
+const SETTINGS: &[(&str, ReadSetting)] = &[
+    ("appendonly", |_| Some("yes".to_owned())),
+    ("databases", |_| Some("16".to_owned())),
+    ("maxclients", connection_limit),
+    ("maxmemory", |_| Some("0".to_owned())),
+    ("maxmemory-policy", |_| Some("noeviction".to_owned())),
+    (NOTIFICATIONS, |host| Some(host.channels().notifications.text())),
+    ("save", |_| Some(String::new())),
+    ("slowlog-max-len", |_| Some(SLOW_LOG_ENTRIES.to_string())),
 ];
 const NOTIFICATIONS: &str = "notify-keyspace-events";
 
@@ -80,10 +86,13 @@ fn reset_statistics(host: &dyn Host, _: Args) -> Result<Value> {
 fn config(host: &dyn Host, args: Args) -> Result<Value> {
     let patterns: Vec<Pattern> = args.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
     let found = SETTINGS.iter().filter(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name.as_bytes())));
-    let classes = host.channels().notifications.text();
-    Ok(Value::fields(
-        found.map(|&(name, value)| (name, Value::bytes(if name == NOTIFICATIONS { &classes } else { value }))),
-    ))
+    Ok(Value::fields(found.filter_map(|&(name, read)| Some((name, Value::bytes(read(host)?))))))
+}
+
+/// The maximum number of connections, as `INFO` reports it.
+fn connection_limit(host: &dyn Host) -> Option<String> {
+    let mut fields = host.info().into_iter().flat_map(|(_, fields)| fields);
+    fields.find(|(name, _)| name == "maxclients").map(|(_, value)| value)
 }
 
 /// Whether a command is `CONFIG SET` for any setting but the notifications. The server does not support those.

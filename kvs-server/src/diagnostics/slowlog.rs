@@ -25,10 +25,8 @@ use kvs_protocol::{ErrorCode, RequestId};
 use serde_json::{Value, json};
 
 use super::failed_requests::RequestName;
+use kvs_commands::limits::SLOW_LOG_ENTRIES as ENTRIES;
 use kvs_commands::{Label, SlowEntry};
-
-/// Maximum number of requests in the log: enough to analyse an incident, at a few hundred bytes each.
-const ENTRIES: usize = 128;
 
 /// The times at which a request began and ended.
 #[derive(Debug, Clone, Copy)]

@@ -93,18 +93,30 @@ fn memory(scripts: &Scripts) -> Fields {
         let text = format!("{:.2}G", bytes as f64 / f64::from(1 << 30));
         fields.extend(fields!["total_system_memory": bytes, "total_system_memory_human": text]);
     }
+
     let (count, bytes) = scripts.size();
-    fields.extend(fields!["number_of_cached_scripts": count, "used_memory_scripts": bytes]);
-    fields.extend(fields!["maxmemory": 0, "maxmemory_policy": "noeviction"]);
+    fields.extend(fields![
+        "number_of_cached_scripts": count,
+        "used_memory_scripts": bytes,
+        "used_memory_scripts_human": format!("{:.2}K", bytes as f64 / f64::from(1 << 10)),
+        "maxmemory": 0,
+        "maxmemory_human": "0B",
+        "maxmemory_policy": "noeviction",
+    ]);
     fields
 }
 
 fn cpu() -> Option<Fields> {
     let stat = read_to_string("/proc/self/stat").ok()?;
-    // The times are the 12th and the 13th field after the program's name, in hundredths of a second.
+    // The times are the 12th to the 15th field after the program's name, in hundredths of a second.
     let mut seconds =
         stat.rsplit_once(") ")?.1.split(' ').skip(11).map(|ticks| Some(ticks.parse::<f64>().ok()? / 100.0));
-    Some(fields!["used_cpu_user": seconds.next()??, "used_cpu_sys": seconds.next()??])
+    Some(fields![
+        "used_cpu_user": seconds.next()??,
+        "used_cpu_sys": seconds.next()??,
+        "used_cpu_user_children": seconds.next()??,
+        "used_cpu_sys_children": seconds.next()??,
+    ])
 }
 
 /// Converts a section of the JSON protocol, in which names look like `uptimeSeconds`, to names like `uptime_seconds`.
