@@ -34,6 +34,7 @@ use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
 use crate::turns::Try;
 use crate::value::{Failure, Result, Value};
+use crate::watch::WatchedKey;
 use step::Step;
 
 /// Commands that run as one atomic step.
@@ -54,6 +55,8 @@ pub struct Batch {
     client: Option<u64>,
     /// See [`Program::attempt`].
     attempt: Option<Attempt>,
+    /// See [`Program::stamps`].
+    stamps: Option<Vec<u64>>,
 }
 
 impl Depth {
@@ -69,7 +72,8 @@ impl Batch {
     /// A batch of one command that [needs a draft](Command::needs_draft).
     #[must_use]
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
-        Self::new(vec![Step::Command(command)], None, version, scripts)
+        let stamps = command.asks_for_versions().then(Vec::new);
+        Self { stamps, ..Self::new(vec![Step::Command(command)], None, version, scripts) }
     }
 
     /// A batch that removes some keys of a database for a flush, so without the notification `del`.
@@ -101,6 +105,7 @@ impl Batch {
             scope: Scope::ALL,
             client: None,
             attempt: None,
+            stamps: None,
         }
     }
 
@@ -125,6 +130,15 @@ impl Batch {
         };
         let steps = commands.into_iter().map(step_of).collect();
         Self::new(steps, Some(watched), version, scripts)
+    }
+
+    /// Makes a transaction abort if one of these keys has been written since its `WATCH`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watching(self, keys: Vec<WatchedKey>) -> Self {
+        let stamps = (!keys.is_empty()).then(|| keys.iter().map(|watched| watched.stamp).collect());
+        let versions = keys.into_iter().map(|watched| (watched.key, watched.version)).collect();
+        Self { watched: Some(versions), stamps, ..self }
     }
 
     /// A batch without commands, which locks all keys. It therefore runs after every write that has begun.
@@ -174,6 +188,19 @@ impl Batch {
 
     fn commands(&self) -> impl Iterator<Item = &Command> {
         self.steps.iter().filter_map(Step::command)
+    }
+
+    /// Whether a watched key has been written, or has expired.
+    fn has_conflict(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<bool> {
+        let mut stamps = self.stamps.iter().flatten();
+        for (key, version) in self.watched.iter().flatten() {
+            let is_written = stamps.next().is_some_and(|stamp| draft.stamps.is_written_since(key, *stamp));
+            // Read the key in any case, so that the reply waits until the conflicting write is durable.
+            if trimmed_version(draft, key)? != *version || is_written {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn run_all(&self, draft: &mut Draft) -> Result<Vec<u8>> {
@@ -241,6 +268,14 @@ impl Program for Batch {
         self.attempt = Some(attempt);
     }
 
+    fn stamps(&self) -> Option<&[u64]> {
+        self.stamps.as_deref()
+    }
+
+    fn set_stamps(&mut self, stamps: Vec<u64>) {
+        self.stamps = Some(stamps);
+    }
+
     fn counts_subscribers(&self) -> bool {
         self.commands().any(Command::counts_subscribers)
     }
@@ -252,10 +287,8 @@ impl Program for Batch {
         {
             return Ok(wrap(Err(failure)));
         }
-        for (key, version) in self.watched.iter().flatten() {
-            if trimmed_version(keys, key)? != *version {
-                return Ok(to_outcome(Ok(Value::NilArray), self.version));
-            }
+        if self.has_conflict(keys)? {
+            return Ok(to_outcome(Ok(Value::NilArray), self.version));
         }
         // The cache may have dropped a script. If one does not compile here, its command reports that it is missing.
         let missing = self.received.iter().filter(|(digest, _)| self.scripts.find(digest.as_bytes()).is_none());
@@ -265,6 +298,7 @@ impl Program for Batch {
         (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
         draft.scope = self.scope;
+        draft.wants_stamps = self.stamps.is_some();
         let outcome = match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)]) if let Some((client, attempt)) = self.client.zip(self.attempt) => {
                 let this = Try { client, attempt, now: draft.now() };

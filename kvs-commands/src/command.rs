@@ -18,8 +18,9 @@ use crate::lua::Scripts;
 use crate::named_keys::{self, slotted_words};
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
-use crate::table::{self, FAMILIES, transactions};
+use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
+use crate::watch::{self, WatchedKey};
 
 const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
 
@@ -130,16 +131,14 @@ impl Command {
         self.goes_to_leader && self.row.control == Some(Control::Watch)
     }
 
-    /// The stored keys of such a `WATCH`, each with the version that its outcome has.
+    /// The keys of such a `WATCH`, as its outcome describes them.
     ///
     /// # Errors
     /// The error of the command.
     #[doc(hidden)]
-    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<(Vec<u8>, u64)>> {
-        let versions =
-            transactions::read_versions(&unwrap(outcome)?).filter(|versions| versions.len() == self.keys().len());
-        let versions = versions.ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))?;
-        Ok(self.keys().map(Cow::into_owned).zip(versions).collect())
+    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
+        watch::read_reply(&unwrap(outcome)?, self.keys().map(Cow::into_owned).collect())
+            .ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))
     }
 
     /// Whether the reply may depend on the subscribers.
@@ -317,7 +316,7 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
     let run = match row.run {
         Run::Draft(run) => run,
         Run::Channels(run) => return run(draft.channels.unwrap_or(&Channels::default()), args),
-        _ if row.control == Some(Control::Watch) => transactions::versions,
+        _ if row.control == Some(Control::Watch) => watch::on_leader,
         _ => return Err(Failure::invalid("this command does not access keys")),
     };
     for position in row.keys.positions(words.len()) {

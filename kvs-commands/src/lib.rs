@@ -55,6 +55,7 @@ mod tests;
 mod turns;
 mod value;
 mod wait;
+mod watch;
 
 pub use batch::Batch;
 pub use channels::{ChannelFigures, Channels, Inbox, Loss, Subscriber};
@@ -80,3 +81,5 @@ pub use statistics::{CommandId, Ending, Statistics};
 pub use table::{names, rows};
 pub use value::{Failure, Value};
 pub use wait::Wait;
+#[doc(hidden)]
+pub use watch::WatchedKey;

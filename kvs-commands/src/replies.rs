@@ -33,6 +33,8 @@ pub(crate) enum Part {
     LaterElement,
     /// A command whose confirmations go through the inbox. Only an error is written.
     Confirmed,
+    /// The whole reply to a `WATCH` outside of a transaction.
+    Watch,
     /// 0 or 1. The sum is written after the last key.
     Summand {
         is_last: bool,
@@ -48,6 +50,14 @@ impl Format {
     #[must_use]
     pub fn is_plain_value(self) -> bool {
         self.is_plain && self.part == Part::Whole
+    }
+
+    /// Whether the request is a `WATCH`, whose error must abort the next transaction.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_watch(self) -> bool {
+        self.part == Part::Watch
     }
 
     /// Separates the reply from the error of a command.
@@ -104,7 +114,7 @@ impl Replies {
         match format.part {
             _ if format.is_muted => return,
             Part::Confirmed if result.is_ok() => return,
-            Part::Whole | Part::Confirmed => {}
+            Part::Whole | Part::Confirmed | Part::Watch => {}
             Part::Summand { is_last } => return self.add(result, is_last, out),
             Part::FirstElement(length) => {
                 let code = result.as_ref().err().map(|failure| failure.code);

@@ -151,6 +151,9 @@ impl Session {
         let is_secret = name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello");
         let row = table::find(&words);
         let command = row.as_ref().map_or(CommandId::NONE, |row| row.id);
+        let is_watch = row.as_ref().is_ok_and(|row| row.control == Some(Control::Watch)) && self.transaction.is_none();
+        self.is_watching |= is_watch;
+
         let request = row.and_then(|row| self.read(row, &words, command_bytes, limit_bytes));
         if self.client.tracks_reads() {
             self.track(request.as_ref().map_or(&[], Request::commands));
@@ -171,7 +174,9 @@ impl Session {
                 self.refuse_with(refusal)
             }
         };
-        Some(Accepted { is_secret, format: Format { command, ..accepted.format }, ..accepted })
+
+        let part = if is_watch { Part::Watch } else { accepted.format.part };
+        Some(Accepted { is_secret, format: Format { command, part, ..accepted.format }, ..accepted })
     }
 
     /// Remembers the keys that the commands of a request will read, unless the client does not cache them.
@@ -315,7 +320,7 @@ impl Session {
             (Some(Control::Multi), None) => self.transaction = Some(Queue::default()),
             (Some(Control::Multi), Some(_)) => return Ok(Request::refused("MULTI calls can not be nested")),
             (Some(Control::Watch), Some(_)) => return Ok(Request::refused("WATCH inside MULTI is not allowed")),
-            (Some(Control::Watch), None) => self.is_watching = true,
+            (Some(Control::Watch), None) => {}
             (Some(Control::Exec), None) => return Ok(Request::refused("EXEC without MULTI")),
             (Some(Control::Discard), None) => return Ok(Request::refused("DISCARD without MULTI")),
             (Some(Control::Exec), Some(_)) => return Ok(self.exec(command)),

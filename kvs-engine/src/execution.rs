@@ -8,4 +8,5 @@ pub mod feed;
 pub mod moving;
 pub(crate) mod program;
 pub(crate) mod round;
+pub mod stamps;
 pub(crate) mod step;

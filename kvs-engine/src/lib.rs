@@ -90,6 +90,8 @@ pub use execution::program::{Attempt, AttemptCause, Conversion, Program, run_wit
 #[doc(hidden)]
 pub use execution::round::{Admission, History, Ran, Round, Work};
 #[doc(hidden)]
+pub use execution::stamps;
+#[doc(hidden)]
 pub use execution::step::{Step, Steps};
 pub use interface::completion::{Complete, Completion};
 #[doc(hidden)]

@@ -99,6 +99,7 @@ impl MemoryEngine {
         let read = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
         let mut source = Listed::new(read, |_| Ok(state.entries.keys().cloned().collect()));
         let mut draft = Draft::new(&mut source, self.limits, now);
+        draft.share_stamps(&self.feed.stamps);
         let result = act(&mut draft);
         let effects = match draft.finish() {
             Ok(effects) => effects,

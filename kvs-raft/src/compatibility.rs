@@ -33,6 +33,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-10.jsonl"),
     // Level 11 adds no message.
     "",
+    include_str!("../tests/fixtures/messages-12.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

@@ -219,7 +219,7 @@ impl Handler {
         let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
         if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
             if matches!(request, Request::Transaction(_)) {
-                responses.watched.take();
+                responses.watched.clear();
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
@@ -375,9 +375,10 @@ impl Handler {
                 attempt = command.attempt_cause().and_then(|cause| self.attempt(cause));
                 Batch::of_command(command, client.version(), scripts())
             }
-            Request::Transaction(commands) => {
-                Batch::of_transaction(commands, responses.watched.take(), &host, scripts())
-            }
+            Request::Transaction(commands) => match responses.watched.take() {
+                Ok(watched) => Batch::of_transaction(commands, Vec::new(), &host, scripts()).watching(watched),
+                Err(refusal) => return Next::Reply(Reply::Failed(refusal)),
+            },
             request => {
                 host.deferrable.set(Some(number));
                 let result = request.run(&host);

@@ -1,6 +1,6 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
-//! clients of a member that has lost its group or is sealed. Also measures the queues, records events, and deletes the
-//! data that a restore has replaced.
+//! clients of a member that has lost its group or is sealed. Also measures the queues, records events, ends old
+//! records of watches, and deletes the data that a restore has replaced.
 
 mod events;
 mod queues;
@@ -13,6 +13,7 @@ use std::time::Duration;
 use kvs_engine::dynamic::Store;
 
 use crate::data_dir::in_place;
+use crate::limits::WATCH_LIFETIME;
 use crate::settings::queues::Queues;
 use crate::shared::Shared;
 
@@ -28,8 +29,18 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: P
         events::run(shared.handler.server_info(), store.clone()),
         removals::run(&shared, store.clone()),
         watch_group(&shared),
+        age_watches(store.clone()),
         delete_replaced(&shared, store, data_dir)
     );
+}
+
+async fn age_watches(store: Weak<dyn Store>) {
+    loop {
+        tokio::time::sleep(WATCH_LIFETIME).await;
+        if let Some(feed) = store.upgrade().and_then(|store| store.feed()) {
+            feed.stamps.age();
+        }
+    }
 }
 
 /// Waits until this server serves, and then deletes what `restore --replace` has left beside the data directory.

@@ -92,6 +92,8 @@ pub const KEYS_BYTES: usize = kvs_commands::limits::KEYS_BYTES;
 /// Maximum total size of the keys that a connection watches for its next transaction, in bytes. This is enough for one
 /// key of the maximum size.
 pub const WATCHED_BYTES: usize = 80 * 1024;
+/// The writes of a key are recorded for at least this long after its last `WATCH`, and for at most twice as long.
+pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(300);
 /// Maximum number of scan cursors that the server stores for engines whose own cursors are not numbers. The oldest one
 /// expires first.
 pub const MAX_NUMBERED_CURSORS: usize = 1024;

@@ -258,6 +258,9 @@ impl ResponseQueue {
         let (is_write, began, reserved_bytes) = (request.is_write, *began, *value_bytes);
         let (charged_bytes, has_open_reply) = (reserved_bytes * usize::from(*is_charged), request.has_open_reply);
         let is_resp = matches!(request.format, ResponseFormat::Resp(_));
+        if matches!(request.format, ResponseFormat::Resp(format) if format.is_watch()) && reply.is_error() {
+            self.watched.record_refusal();
+        }
         let mut reply = match (&request.format, reply) {
             (ResponseFormat::Json(_, shape), Reply::Engine(result)) => Reply::Engine(shape.apply(result)),
             (_, reply) => reply,

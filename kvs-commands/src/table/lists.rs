@@ -94,6 +94,9 @@ fn ltrim(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let kept = ranks(first, last, list.len());
     list.remove_range(kept.end..list.len())?;
     list.remove_range(0..kept.start)?;
+    if list.len() > 0 {
+        draft.touch(&key);
+    }
     Ok(OK)
 }
 

@@ -153,6 +153,8 @@ fn getex(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let expires_at = time.map(|(unit, time)| unit.positive_time(time, draft.now(), "getex")).transpose()?;
     if (persists || time.is_some()) && expires_at != held.expires_at {
         draft.put(&key, Held::new(held.value.clone(), expires_at))?;
+    } else if time.is_some() {
+        draft.touch(&key);
     }
     Ok(Value::Bytes(held.value))
 }

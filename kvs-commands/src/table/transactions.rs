@@ -1,7 +1,6 @@
 //! Declares the commands of transactions. The session queues the commands between MULTI and EXEC, and a batch runs them.
 
 use crate::args::{ALL_KEYS, Args};
-use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
 use crate::row::{Control, OPEN, READ, Row, connection_row, group_row};
@@ -27,21 +26,6 @@ fn aborted_exec(host: &dyn Host, _: Args) -> Result<Value> {
 fn watch(host: &dyn Host, args: Args) -> Result<Value> {
     args.keys().try_for_each(|key| host.watch(key.stored()))?;
     Ok(OK)
-}
-
-/// `WATCH` on the leader of a group. The client's member gets a line with the versions of the keys, and replies itself.
-pub(crate) fn versions(draft: &mut Draft, args: Args) -> Result<Value> {
-    let mut versions = Vec::new();
-    for key in args.keys() {
-        versions.push(draft.version(&key)?.to_string());
-    }
-    Ok(Value::Status(versions.join(" ").into()))
-}
-
-/// Reads the encoded reply of [`versions`].
-pub(crate) fn read_versions(reply: &[u8]) -> Option<Vec<u64>> {
-    let line = str::from_utf8(reply).ok()?.strip_prefix('+')?;
-    line.split_ascii_whitespace().map(|version| version.parse().ok()).collect()
 }
 
 /// `UNWATCH` and `DISCARD`.

@@ -85,7 +85,10 @@ impl Connection {
         let mut batch = match request {
             Request::Verb(verb, _) => return self.run_verb(verb),
             Request::Command(command) if command.needs_draft() => Batch::of_command(command, version, scripts),
-            Request::Transaction(all) => Batch::of_transaction(all, self.host.take_watched(), &self.host, scripts),
+            Request::Transaction(all) => {
+                let watched = self.host.take_watched();
+                Batch::of_transaction(all, Vec::new(), &self.host, scripts).watching(watched)
+            }
             // The reply to HELLO has the version that HELLO selects.
             request => return Ok(to_outcome(request.run(&self.host), self.host.client().version())),
         };
@@ -95,7 +98,9 @@ impl Connection {
             return convert(self.store.engine.execute(operation));
         }
         if self.route == Route::Forwarded {
+            let stamps = batch.stamps().unwrap_or_default().to_vec();
             batch = Batch::from_json(&batch.to_json(), Arc::default()).expect("a batch can be read back");
+            batch.set_stamps(stamps);
         }
         run_batch(&self.store.engine, batch.with_channels(self.host.channels()))
     }

@@ -9,7 +9,9 @@ use kvs_engine::{Clock, Completion, Kind, KvsEngine, MemoryEngine, Outcome, Prog
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{ErrorCode, Token, WireError};
 
-use crate::{Batch, Channels, Client, Clients, Host, KeyPage, Scripts, Section, SlowEntry, names, wire_error};
+use crate::{
+    Batch, Channels, Client, Clients, Host, KeyPage, Scripts, Section, SlowEntry, WatchedKey, names, wire_error,
+};
 
 /// The time of a new store, in milliseconds since 1970.
 const START_MS: u64 = 2_000_000_000_000;
@@ -84,7 +86,7 @@ impl Listener for Delivery {
 pub(crate) struct TestHost {
     store: Store,
     client: Arc<Client>,
-    watched: RefCell<Vec<(Vec<u8>, u64)>>,
+    watched: RefCell<Vec<WatchedKey>>,
     slow_log: RefCell<Vec<SlowEntry>>,
 }
 
@@ -94,7 +96,7 @@ impl TestHost {
         Self { store, client, watched: RefCell::default(), slow_log: vec![slow].into() }
     }
 
-    pub(crate) fn take_watched(&self) -> Vec<(Vec<u8>, u64)> {
+    pub(crate) fn take_watched(&self) -> Vec<WatchedKey> {
         self.watched.take()
     }
 
@@ -113,8 +115,9 @@ impl Host for TestHost {
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
+        let stamp = self.store.engine.feed().expect("the engine has a feed").stamps.watch(key);
         let version = self.store.engine.version(key).map_err(|error| wire_error(&error))?;
-        self.watched.borrow_mut().push((key.to_vec(), version));
+        self.watched.borrow_mut().push(WatchedKey { key: key.to_vec(), version, stamp });
         Ok(())
     }
 

@@ -112,7 +112,10 @@ impl<'a, 's> Hash<'a, 's> {
         }
         let found = self.names().find(field)?;
         match &found {
-            Ok(old) if self.opened.pages.is_equal(old.entry().value, value)? => return Ok(false),
+            Ok(old) if self.opened.pages.is_equal(old.entry().value, value)? => {
+                self.opened.touch();
+                return Ok(false);
+            }
             Ok(old) => self.names().set_value(old, value)?,
             Err(rank) => _ = self.names().add(*rank, field, Some(value))?,
         }
@@ -143,6 +146,7 @@ impl<'a, 's> Hash<'a, 's> {
             return self.save().map(|()| ExpiryChange::Removed);
         }
         if new == old {
+            self.opened.touch();
             return Ok(ExpiryChange::Changed);
         }
         if let Some(old) = old {

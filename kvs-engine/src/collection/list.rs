@@ -49,6 +49,7 @@ impl<'a, 's> List<'a, 's> {
         }
         let old = self.0.tree(Order::Position).element(index)?;
         if self.0.pages.is_equal(old.entry().name, value)? {
+            self.0.touch();
             return Ok(());
         }
         let item = self.0.pages.store(value)?;

@@ -105,6 +105,11 @@ impl<'a, 's> Opened<'a, 's> {
         if count > 0 { self.save().map(|()| count) } else { Ok(0) }
     }
 
+    /// See [`Draft::touch`].
+    pub(super) fn touch(&mut self) {
+        self.pages.draft.touch(&self.key);
+    }
+
     /// Writes the head after a change. Removes the key of an empty collection, unless it is a stream.
     pub(super) fn save(&mut self) -> Result<()> {
         self.pages.update(&mut self.head);

@@ -35,6 +35,7 @@ use trees::{Trees, Unread};
 
 use crate::error::{Error, Result};
 use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
+use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::interface::database::{is_internal, split};
 use crate::interface::kind::{Kind, WRONG_TYPE};
 use crate::interface::limits::{Limits, ProgramLimits, check};
@@ -91,6 +92,8 @@ pub struct Draft<'a> {
     /// The collections whose journals are to be retired.
     idle: Vec<(Vec<u8>, Held)>,
     request: Request,
+    /// The writes of watched keys.
+    pub stamps: DraftStamps,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
     adds_trash: bool,
@@ -147,6 +150,7 @@ impl Request {
 pub(crate) struct BeforeTrim {
     is_changed: bool,
     needs_space: bool,
+    stamps: usize,
 }
 
 impl<'a> Draft<'a> {
@@ -162,6 +166,7 @@ impl<'a> Draft<'a> {
             has_missed: false,
             idle: Vec::new(),
             request: Request::default(),
+            stamps: DraftStamps::default(),
             may_use_reserve: false,
             adds_trash: true,
             limits,
@@ -172,6 +177,16 @@ impl<'a> Draft<'a> {
     /// Makes the draft use the cache of its store. Call it before the first read.
     pub(crate) fn share(&mut self, cache: &Arc<NodeCache>, writing: Writing) {
         (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
+    }
+
+    /// Makes the draft read and record the writes of watched keys. Call it before the first request.
+    pub fn share_stamps(&mut self, stamps: &Arc<Stamps>) {
+        self.stamps.share(stamps);
+    }
+
+    /// Counts as a write of a key for `WATCH`. Call it if a write stores nothing, because the key has that content already.
+    pub fn touch(&mut self, key: &[u8]) {
+        self.stamps.record_write(key);
     }
 
     /// Makes the draft repeat the effects of another draft. These effects already include their trash.
@@ -386,13 +401,15 @@ impl<'a> Draft<'a> {
 
     /// Begins to remove expired fields.
     pub(crate) fn begin_trim(&self) -> BeforeTrim {
-        BeforeTrim { is_changed: self.request.is_changed, needs_space: self.request.needs_space }
+        let Request { is_changed, needs_space, .. } = self.request;
+        BeforeTrim { is_changed, needs_space, stamps: self.stamps.savepoint() }
     }
 
     /// Reports the removal, which does not count as a change of the request. So a read succeeds on a full disk.
     pub(crate) fn end_trim(&mut self, before: BeforeTrim, removed: ExpiredFields<'_>) {
         self.request.is_changed = before.is_changed;
         self.request.needs_space = before.needs_space;
+        self.stamps.roll_back(before.stamps);
         self.request.trims.push(removed.to_message());
     }
 
@@ -467,6 +484,7 @@ impl<'a> Draft<'a> {
         let Request { is_changed, needs_space, message_bytes, result_bytes, .. } = self.request;
         let (messages, may_use_reserve) = (self.request.messages.len(), self.may_use_reserve);
         let trims = self.request.trims.len();
+        let stamps = self.stamps.savepoint();
         let savepoint = self.changes.begin();
         self.request.result_bytes = 0;
         let result = work(self, savepoint);
@@ -476,6 +494,7 @@ impl<'a> Draft<'a> {
             self.changes.keep(savepoint);
         } else {
             self.changes.roll_back(savepoint);
+            self.stamps.roll_back(stamps);
             request.messages.truncate(messages);
             request.trims.truncate(trims);
             (request.is_changed, request.needs_space, request.message_bytes) = (is_changed, needs_space, message_bytes);
@@ -503,8 +522,10 @@ impl<'a> Draft<'a> {
         if admitted.is_ok() {
             self.idle.extend(idle);
             self.changes.keep_request();
+            self.stamps.keep_request();
         } else {
             self.changes.roll_back_request();
+            self.stamps.roll_back(0);
         }
         admitted
     }
@@ -523,6 +544,8 @@ impl<'a> Draft<'a> {
         let messages = self.request.take_messages();
         let Request { is_changed, expired, needs_space, idle, .. } = std::mem::take(&mut self.request);
         self.idle.extend(idle);
+        self.stamps.keep_request();
+        std::mem::take(&mut self.stamps).commit();
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
         Ok(Effects { changes, is_changed, expired, messages, needs_space })
@@ -600,6 +623,7 @@ impl<'a> Draft<'a> {
         self.request.is_changed = true;
         self.request.needs_space |= content.is_some() && !self.may_use_reserve;
         self.may_have_collections |= content.as_ref().is_some_and(|content| content.kind() != Kind::String);
+        self.stamps.record_write(&key);
         self.changes.set(key, content);
     }
 

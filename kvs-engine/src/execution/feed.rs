@@ -23,6 +23,7 @@ pub use subscriptions::Subscriptions;
 
 use self::history::History;
 use crate::execution::draft::{Change, Held};
+use crate::execution::stamps::Stamps;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
@@ -63,6 +64,8 @@ pub trait Listener: Send + Sync + 'static {
 /// The events of a store.
 #[derive(Default)]
 pub struct Feed {
+    /// The writes of the keys that transactions watch.
+    pub stamps: Arc<Stamps>,
     wants_strings: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
     group: OnceLock<Weak<dyn Group>>,

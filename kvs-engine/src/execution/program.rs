@@ -69,6 +69,17 @@ pub trait Program: Send + Sync + 'static {
     #[doc(hidden)]
     fn set_attempt(&mut self, _attempt: Attempt) {}
 
+    /// The [stamps](super::stamps) that a forwarded program carries: one for each watched key of a transaction, and an
+    /// empty list for a `WATCH`, which asks for them.
+    #[doc(hidden)]
+    fn stamps(&self) -> Option<&[u64]> {
+        None
+    }
+
+    /// Sets the [stamps](Self::stamps).
+    #[doc(hidden)]
+    fn set_stamps(&mut self, _stamps: Vec<u64>) {}
+
     /// Whether the result may depend on the [subscribers](crate::execution::feed::Subscribers) of the group.
     #[doc(hidden)]
     fn counts_subscribers(&self) -> bool {

@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::execution::draft::{CacheUpdate, Change, Content, ContentChange, Draft, Request, Sealed};
 use crate::execution::feed::Event;
 use crate::execution::program::{Program, run_within_limits};
+use crate::execution::stamps::DraftStamps;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Operation, Outcome};
 use crate::interface::reserve_share::ReserveShare;
@@ -131,6 +132,8 @@ pub struct Round {
     pub silent_keys: Vec<Vec<u8>>,
     /// What the cache must learn if the round is kept.
     pub cache_update: CacheUpdate,
+    /// The writes of watched keys, to be committed if the round is kept.
+    pub stamps: DraftStamps,
     /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
     pub has_missed: bool,
     /// The payload of a request's panic.
@@ -173,10 +176,11 @@ impl Round {
             }
         }
         let has_missed = draft.has_missed();
+        let stamps = std::mem::take(&mut draft.stamps);
         let Sealed { changes, heads, update: cache_update } = draft.seal();
         let silent_keys =
             heads.into_iter().filter_map(|(key, head)| (!history.amend(&key, head)).then_some(key)).collect();
-        Self { ran, changes, history, silent_keys, cache_update, has_missed, panic }
+        Self { ran, changes, history, silent_keys, cache_update, stamps, has_missed, panic }
     }
 }
 

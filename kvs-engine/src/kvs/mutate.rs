@@ -2,8 +2,8 @@
 //! record and points the index at that record. The response waits until the record is durable; the caller requests the
 //! commit.
 //!
-//! This direct path is only for strings that nobody watches. If a key is a collection, or if the feed wants strings,
-//! the write is [left to a draft](Path::Draft), which computes the trash and the events.
+//! This direct path is only for strings that nobody watches. If a key is a collection or has had a `WATCH`, or if the
+//! feed wants strings, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and the events.
 //!
 //! Invariants:
 //! * the append and the index update happen under the shard's lock, before another thread can see the key;
@@ -105,7 +105,7 @@ impl Writer {
         record::encode_into(write, payload);
         let _key_lock = self.key_locks.lock(hash);
         let locked = self.find_and_lock(hash, key, None)?;
-        if self.needs_draft(&locked.0) {
+        if self.needs_draft(key, &locked.0) {
             return Ok(Path::Draft);
         }
         self.write_one(locked, write, payload, Purpose::Grow, response).map(|()| Path::Direct)
@@ -114,8 +114,8 @@ impl Writer {
     /// Whether the write of a key must run on a draft. Call it under the shard's lock. A scan that begins after the
     /// feed was switched on then either sees the write, or the feed reports the write.
     #[inline]
-    fn needs_draft(&self, found: &Found) -> bool {
-        found.is_collection() || self.feed.wants_strings()
+    fn needs_draft(&self, key: &[u8], found: &Found) -> bool {
+        found.is_collection() || self.feed.wants_strings() || self.feed.stamps.is_watched(key)
     }
 
     /// Raises the format version if older programs would misread a write. Call it before locking a shard.
@@ -139,7 +139,7 @@ impl Writer {
         let hash = self.reader.index.hash(key);
         let key_lock = self.key_locks.lock(hash);
         let (found, shard) = self.find_and_lock(hash, key, None)?;
-        if self.needs_draft(&found) {
+        if self.needs_draft(key, &found) {
             return Ok(Path::Draft);
         }
         if found.place.is_none() {
@@ -193,7 +193,7 @@ impl Writer {
         let batch = EncodedBatch::of(&writes, &hashes, purpose_of(writes.iter().copied(), false));
         let _key_locks = self.key_locks.lock_some(&hashes);
         let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes, |_| None)?;
-        if found.iter().any(|found| self.needs_draft(found)) {
+        if keys.iter().zip(&found).any(|(key, found)| self.needs_draft(key, found)) {
             return Ok(Path::Draft);
         }
         let response = || PendingResponse::new(completion.take().expect(PENDING), Ok(Outcome::Done));

@@ -538,6 +538,8 @@ impl KvsEngine for KvStore {
         let core = self.core();
         core.background.check_open()?;
         core.updater.limits.check_key(key)?;
+        // A write that is in progress may have missed the record of a `WATCH`, so it must end first.
+        drop(core.writer.key_locks.lock(core.reader.index.hash(key)));
         core.remover.trimmed_version(key)
     }
 

@@ -117,9 +117,10 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, cache_update, panic, .. } =
+        let Round { ran, changes, history, cache_update, stamps, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.share_cache(&mut draft, Writing::Patches);
+                draft.share_stamps(&feed.stamps);
                 Round::run(draft, works(), admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
@@ -145,8 +146,12 @@ impl Updater {
 
         // 4. Append the last change of each key. Without a change, the replies wait only for what they have read.
         match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
-            Ok(true) => cache_update.commit(),
+            Ok(true) => {
+                cache_update.commit();
+                stamps.commit();
+            }
             Ok(false) => {
+                stamps.commit();
                 let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);
                 respond_when_visible(&reader.log, sequence, result, completion);

@@ -241,6 +241,7 @@ impl Database {
         let list = |database| self.list_keys(database).inspect(|_| has_listed = true);
         let mut source = Listed::new(KnownSource { read, may_have_collections: self.has_types() }, list);
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
+        draft.share_stamps(&self.feed.stamps);
         let result = act(&mut draft);
         let Effects { changes: writes, expired, messages, .. } = draft.finish()?;
         drop(source);

@@ -13,11 +13,12 @@
 //! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
 //! | 10 | reads without receipts; the leader counts subscribers, and lets blocked clients take turns; questions about clients |
 //! | 11 | `put` of a hash with fields that expire; the program `trim` |
+//! | 12 | forwarded programs carry the stamps of watched keys |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 11;
+pub(crate) const LEVEL: u32 = 12;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -46,6 +47,9 @@ pub(crate) const SEAL_LEVEL: u32 = 9;
 
 /// The level from which the members serve their clients as one server would.
 pub(crate) const ONE_SERVER_LEVEL: u32 = 10;
+
+/// The level from which a leader records the writes of watched keys.
+pub(crate) const STAMP_LEVEL: u32 = 12;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

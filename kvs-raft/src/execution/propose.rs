@@ -89,6 +89,7 @@ impl Proposer {
                 if self.needs_entry(term, &batch, &round) {
                     return self.append(term, batch, round).await;
                 }
+                round.stamps.commit();
                 self.node.frontend.confirm_term(term, |confirmed| match confirmed {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
                     Err(error) => batch.fail(&error),
@@ -139,7 +140,7 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, proposal, seals, .. }) = (&*self.node, round);
+        let (node, Round { results, changes, cache_update, stamps, proposal, seals, .. }) = (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -186,6 +187,7 @@ impl Proposer {
         self.overlay.push(changes, bytes, is_applied);
         self.sealed_in = seals.then_some(term);
         cache_update.commit();
+        stamps.commit();
         Ok(())
     }
 }

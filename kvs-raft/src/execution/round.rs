@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
+use kvs_engine::stamps::DraftStamps;
 use kvs_engine::{
     Admission, CacheUpdate, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing, deadline,
 };
@@ -40,6 +41,7 @@ pub(crate) struct Round {
     pub(crate) have_effects: Vec<bool>,
     pub(crate) changes: Changes,
     pub(crate) cache_update: CacheUpdate,
+    pub(crate) stamps: DraftStamps,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
     /// Whether the entry seals the group.
@@ -75,6 +77,7 @@ impl Round {
         let view = View {
             cache: (&store, if may_patch { Writing::Patches } else { Writing::Images }),
             fence: &node.frontend.store.fence(),
+            stamps: &node.frontend.store.feed.stamps,
             read: |key: &[u8], wants_value| match overlay.get(key) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),
@@ -124,7 +127,8 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal, seals, took: elapsed() })
+        let kvs_engine::Round { cache_update, stamps, .. } = round;
+        Ok(Self { results, have_effects, changes, cache_update, stamps, proposal, seals, took: elapsed() })
     }
 
     /// Whether the entry of the round would have no change and no message.

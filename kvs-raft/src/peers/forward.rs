@@ -220,7 +220,7 @@ mod tests {
         });
     }
 
-    /// An eviction that a client has sent, with an attachment.
+    /// An eviction that a client has sent, with an attachment and a stamp.
     struct OfClient(Evict);
 
     impl Program for OfClient {
@@ -234,6 +234,10 @@ mod tests {
 
         fn client(&self) -> Option<u64> {
             Some(7)
+        }
+
+        fn stamps(&self) -> Option<&[u64]> {
+            Some(&[41])
         }
 
         fn run(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
@@ -271,6 +275,17 @@ mod tests {
             let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict(vec![b"k".into()])))));
             let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9, Limits::default());
             assert!(include_bytes!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
+        });
+    }
+
+    #[test]
+    fn only_a_leader_of_level_12_gets_stamps() {
+        simulate(0, async {
+            let work = Work::Program(Box::new(OfClient(Evict(vec![b"k".into()]))));
+            let batch = queue_of([work]).next_batch().await.unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            assert_eq!(line(12), include_str!("../../tests/fixtures/messages-12.jsonl"));
+            assert_eq!(line(11), line(12).replace(r#","stamps":[41]"#, ""));
         });
     }
 

@@ -17,7 +17,6 @@ use tokio::sync::Notify;
 use super::Response;
 use super::connection::{Connection, Reader, Writer, receive, unexpected};
 use super::in_flight::InFlight;
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
 use crate::requests::attachments::Attachments;
@@ -39,6 +38,8 @@ pub(super) struct ReadLink {
 /// The reads of one connection.
 #[derive(Default)]
 struct SentReads {
+    /// The level of the leader.
+    level: u32,
     /// The reads without a result, by their number.
     pending: BTreeMap<u64, SentBatch>,
     next_number: u64,
@@ -59,7 +60,7 @@ impl ReadLink {
         if clients.is_empty() {
             return;
         }
-        let line = encode(&clients, follower, term);
+        let line = encode(&clients, follower, term, sent.level);
         for read in clients.into_iter().flat_map(PendingBatch::into_singles) {
             sent.pending.insert(sent.next_number, self.queue.mark_sent(read, line.len()));
             sent.next_number += 1;
@@ -70,7 +71,7 @@ impl ReadLink {
 
     /// Sends and receives until the connection fails. Call [`close`](Self::close) afterwards.
     pub(super) async fn run(&self, connection: Connection, writes: &Mutex<InFlight>) -> io::Result<Infallible> {
-        *self.sent.locked() = Some(SentReads::default());
+        *self.sent.locked() = Some(SentReads { level: connection.level, ..SentReads::default() });
         tokio::select! {
             biased;
             failed = self.write_all(connection.writer) => failed,
@@ -134,7 +135,7 @@ impl ReadLink {
     }
 }
 
-fn encode(clients: &[PendingBatch], follower: u64, term: u64) -> Vec<u8> {
+fn encode(clients: &[PendingBatch], follower: u64, term: u64, level: u32) -> Vec<u8> {
     let mut line = Vec::new();
     let mut attachments = Attachments::default();
     write!(line, r#"{{"read":{{"follower":{follower},"term":{term},"clients":["#).expect("a vector accepts all bytes");
@@ -144,7 +145,7 @@ fn encode(clients: &[PendingBatch], follower: u64, term: u64) -> Vec<u8> {
             if position > 0 {
                 line.push(b',');
             }
-            work::encode(read, ONE_SERVER_LEVEL, &mut attachments, &mut line);
+            work::encode(read, level, &mut attachments, &mut line);
         }
         line.push(b']');
     }

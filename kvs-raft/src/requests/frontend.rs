@@ -75,6 +75,7 @@ impl Frontend {
         let view = View {
             fence,
             cache: (&store, Writing::Nothing),
+            stamps: &self.store.feed.stamps,
             read,
             list,
             page,

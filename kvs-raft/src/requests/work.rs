@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
+use kvs_engine::stamps::Stamps;
 use kvs_engine::{
     Admission, Attempt, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result,
     Round, Work, Writing,
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, ONE_SERVER_LEVEL};
+use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, ONE_SERVER_LEVEL, STAMP_LEVEL};
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
@@ -41,6 +42,9 @@ struct Tagged<'a> {
     /// See [`Program::attempt`].
     #[serde(skip_serializing_if = "Option::is_none")]
     attempt: Option<Attempt>,
+    /// See [`Program::stamps`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stamps: Option<Vec<u64>>,
 }
 
 /// The start of a forwarded read that gets no receipt. The read and a closing brace follow.
@@ -51,6 +55,7 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
     /// The store whose cache the round uses, and how it writes pages.
     pub(crate) cache: (&'f KvStore, Writing),
+    pub(crate) stamps: &'f Arc<Stamps>,
     pub(crate) read: R,
     pub(crate) list: L,
     pub(crate) page: &'f dyn Fn(u8, u64, usize) -> Result<KeyPage>,
@@ -70,7 +75,8 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         admit: impl Fn(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Result<Round> {
-        let Self { fence, cache: (store, writing), mut read, list, page, may_have_collections, limits, now } = self;
+        let Self { fence, cache: (store, writing), stamps, mut read, list, page, may_have_collections, limits, now } =
+            self;
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
         // For the same reason, this records that the running request has read a key of another shard.
@@ -101,6 +107,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         let mut source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
         let mut draft = Draft::new(&mut source, limits, now);
         store.share_cache(&mut draft, writing);
+        draft.share_stamps(stamps);
         let round = panics::catch(|| Round::run(draft, works, admit, is_late));
         drop(source);
         damage.map_or(round, Err)
@@ -114,12 +121,13 @@ pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut V
         Work::Program(program) => {
             let client = program.client().filter(|_| level >= CLIENT_LEVEL);
             let attempt = program.attempt().filter(|_| level >= ONE_SERVER_LEVEL);
+            let stamps = program.stamps().filter(|_| level >= STAMP_LEVEL).map(<[u64]>::to_vec);
             let mut attached = Vec::new();
             let program = &match level {
                 ..ATTACHMENT_LEVEL => program.to_json(),
                 _ => program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text))),
             };
-            serde_json::to_writer(to, &Tagged { program, client, attached, attempt })
+            serde_json::to_writer(to, &Tagged { program, client, attached, attempt, stamps })
         }
     };
     written.expect("keys, values and numbers can be written as JSON");
@@ -164,7 +172,7 @@ pub(crate) fn decode(
     if !is_program(text) {
         return serde_json::from_str(unwrapped(text)).map(|operation| Ok(Work::Operation(operation)));
     }
-    let Tagged { program, client, attached, attempt } = serde_json::from_str(unwrapped(text))?;
+    let Tagged { program, client, attached, attempt, stamps } = serde_json::from_str(unwrapped(text))?;
     let attached: Option<Vec<_>> = attached.into_iter().map(|attachment| received.receive(attachment)).collect();
     let attached = attached.ok_or_else(|| serde_json::Error::custom("an attachment is missing"))?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
@@ -172,6 +180,9 @@ pub(crate) fn decode(
         client.into_iter().for_each(|client| program.set_client(client));
         if let Some(attempt) = attempt {
             program.set_attempt(attempt);
+        }
+        if let Some(stamps) = stamps {
+            program.set_stamps(stamps);
         }
         attached.into_iter().for_each(|(name, text)| program.attach(name, text));
         Work::Program(program)

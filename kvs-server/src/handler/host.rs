@@ -3,11 +3,12 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, wire_error};
+use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error};
 use kvs_engine::Completion;
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::MAX_PAGE_KEYS;
+use kvs_engine::stamps::NO_STAMP;
 use kvs_protocol::names::Role;
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
@@ -53,11 +54,13 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        self.responses.watched.add(key.to_vec(), self.store.version(key).map_err(|error| wire_error(&error))?)
+        let stamp = self.store.feed().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
+        let version = self.store.version(key).map_err(|error| wire_error(&error))?;
+        self.responses.watched.add(WatchedKey { key: key.to_vec(), version, stamp })
     }
 
     fn unwatch(&self) {
-        self.responses.watched.take();
+        self.responses.watched.clear();
     }
 
     fn channels(&self) -> &Arc<Channels> {

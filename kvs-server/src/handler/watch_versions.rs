@@ -1,4 +1,4 @@
-//! Completes a `WATCH` on a member: stores the versions that the leader has read, and replies `OK`.
+//! Completes a `WATCH` on a member: stores the versions and stamps that the leader has read, and replies `OK`.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use kvs_engine::{Complete, Completion, Outcome, Result};
 use kvs_protocol::resp::Version;
 
 use crate::responses::ResponseQueue;
+use crate::responses::reply::Reply;
 
 struct WatchVersions {
     responses: Arc<ResponseQueue>,
@@ -20,18 +21,22 @@ pub(super) fn completion(responses: &Arc<ResponseQueue>, number: u64, watch: Com
 }
 
 impl WatchVersions {
-    fn store(&self, outcome: Outcome) -> std::result::Result<Value, Failure> {
-        for (key, version) in self.watch.watched_keys(outcome)? {
-            self.responses.watched.add(key, version)?;
+    fn store(&self, outcome: Outcome) -> std::result::Result<Outcome, Failure> {
+        for watched in self.watch.watched_keys(outcome)? {
+            self.responses.watched.add(watched)?;
         }
-        Ok(Value::Status("OK".into()))
+        // The reply is the same in both versions of RESP.
+        Ok(to_outcome(Ok(Value::Status("OK".into())), Version::Two))
     }
 }
 
 impl Complete for WatchVersions {
     fn complete(&self, number: u64, result: Result<Outcome>) {
-        // The reply is the same in both versions of RESP.
-        self.responses.complete(number, result.map(|outcome| to_outcome(self.store(outcome), Version::Two)));
+        match result.map(|outcome| self.store(outcome)) {
+            Ok(Ok(reply)) => self.responses.complete(number, Ok(reply)),
+            Ok(Err(failure)) => self.responses.finish(number, Reply::Failed(failure)),
+            Err(error) => self.responses.complete(number, Err(error)),
+        }
     }
 
     fn lane(&self) -> Option<&Lane> {

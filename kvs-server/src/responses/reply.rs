@@ -50,6 +50,11 @@ impl Reply {
         }
     }
 
+    /// Whether the reply is an error. The encoded error of a command that ran on a draft does not count.
+    pub(crate) fn is_error(&self) -> bool {
+        matches!(self, Self::Engine(Err(_)) | Self::Refused(_) | Self::Failed(_))
+    }
+
     /// Whether the reply refuses the token of a request that has passed the check of its role.
     pub(crate) fn is_wrong_token(&self) -> bool {
         let (Self::Refused(WireError { code, .. }) | Self::Failed(Failure { code, .. })) = self else { return false };

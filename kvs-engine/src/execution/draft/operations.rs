@@ -125,7 +125,9 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
             if !condition.holds(expires_at, later) || matches!(expiry, Expiry::Later(_)) && expires_at.is_none() {
                 return Ok(Outcome::Stored(false));
             }
-            if later != expires_at {
+            if later == expires_at {
+                draft.touch(&key);
+            } else {
                 draft.replace(key, Held::of_kind(kind, value, later))?;
             }
             Ok(Outcome::Stored(true))
