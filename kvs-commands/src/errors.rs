@@ -1,6 +1,7 @@
 //! Converts the errors of the engine for clients.
 
 use kvs_engine::Error;
+use kvs_engine::lanes::OVERTAKEN;
 use kvs_protocol::{ErrorCode, WireError};
 
 /// Advice that is appended to the error for a value that is too long.
@@ -17,11 +18,12 @@ pub fn wire_error(error: &Error) -> WireError {
 }
 
 /// Maps an error of the engine to the error code that clients receive.
-const fn code_of(error: &Error) -> ErrorCode {
+fn code_of(error: &Error) -> ErrorCode {
     match error {
         Error::KeyNotFound => ErrorCode::KeyNotFound,
         Error::TooLarge { .. } => ErrorCode::TooLarge,
         Error::WrongCursor => ErrorCode::InvalidRequest,
+        Error::WrongValue { .. } if *error == OVERTAKEN => ErrorCode::NoLeader,
         Error::WrongValue { .. } => ErrorCode::WrongValue,
         Error::NotSupported { .. } => ErrorCode::NotSupported,
         Error::NoSpace => ErrorCode::NoSpace,

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use kvs_engine::Error;
+use kvs_engine::lanes::OVERTAKEN;
 use kvs_protocol::hand_over::READ_ONLY;
 use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, Moved};
 use kvs_protocol::{ErrorCode, WireError};
@@ -219,6 +220,10 @@ impl From<WireError> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
+        if error == OVERTAKEN {
+            // After `LOADING`, redis-py and go-redis send the whole pipeline again, and its writes would run twice.
+            return Self { code: ErrorCode::NoLeader, text: format!("ERR {error}") };
+        }
         let advice = match error {
             Error::TooLarge { what: "batch", .. } => "; the server's setting maxChangeBytes sets this limit",
             Error::TooLarge { what: "reply in memory", .. } => "; read it in parts, or raise the server's memory limit",

@@ -157,10 +157,10 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                     let submitted = message.and_then(|message| submit(message, node, &mut permit));
                     let is_refused = submitted.is_err();
                     let response = submitted.map_or_else(refuse, |response| Box::pin(response));
-                    // After a refusal, stop reading from this connection. The other member resends this batch and all
+                    // After a refusal, stop serving this connection. The other member resends this batch and all
                     // later batches, so none of the later batches may run here.
                     if sender.send(response).await.is_err() || is_refused {
-                        return Ok(());
+                        return timeout(node.own.timing.patience(), discard_input(&mut reader)).await?;
                     }
                 }
                 continue;
@@ -171,6 +171,12 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
         }
     }
     Ok(())
+}
+
+/// Reads until the other member closes the connection. Closing it with unread input would reset it, and drop the
+/// results that are not sent yet. Those of reads have no receipts.
+async fn discard_input(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
+    tokio::io::copy_buf(reader, &mut tokio::io::sink()).await.map(drop)
 }
 
 /// Adds the forwarded messages that have already arrived, so that they share one wait for the disk. If the reading ends

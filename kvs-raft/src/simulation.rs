@@ -16,7 +16,7 @@ mod pacing;
 mod pipeline;
 mod rounds;
 mod scenarios;
-mod sender;
+pub(crate) mod sender;
 mod servers;
 mod shards;
 mod subscribers;

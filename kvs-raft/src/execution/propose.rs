@@ -90,6 +90,7 @@ impl Proposer {
                     return self.append(term, batch, round).await;
                 }
                 round.stamps.commit();
+                batch.release_reads();
                 self.node.frontend.confirm_term(term, |confirmed| match confirmed {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
                     Err(error) => batch.fail(&error),
@@ -153,6 +154,7 @@ impl Proposer {
         node.own.liveness.record_proposal(bytes);
         let (queue, observer) = (Arc::clone(&node.frontend.queue), Arc::clone(&node.frontend.store.options.observer));
         let (sent, began, applied) = (queue.mark_sent(batch, bytes), Instant::now(), Arc::clone(&is_applied));
+        let proposed = sent.clone();
         let (refuse, mut refused) = tokio::sync::oneshot::channel();
         let callback = Callback(Box::new(move |result: ClientWriteResult<Types>| {
             applied.store(result.is_ok(), Ordering::Release);
@@ -184,6 +186,7 @@ impl Proposer {
         if let Ok(batch) = refused.try_recv() {
             return batch.map_or(Ok(()), Err);
         }
+        proposed.release_reads();
         self.overlay.push(changes, bytes, is_applied);
         self.sealed_in = seals.then_some(term);
         cache_update.commit();

@@ -1,6 +1,6 @@
 //! `InFlight` holds the forwarded batches of one connection until they have their results.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kvs_engine::Conversion;
@@ -76,11 +76,12 @@ impl InFlight {
     /// Ends the requests whose responses are lost, or returns them to the queue; see [`Receipts::end`].
     pub(super) fn settle(&mut self, is_settled: bool) {
         self.is_broken = true;
-        let (mut all_fates, mut later) = (self.receipts.end(is_settled), BTreeMap::new());
+        let mut all_fates = self.receipts.end(is_settled);
+        let mut passed = BTreeSet::new();
         for (sent, conversions) in self.batches.drain(..).rev() {
             let fates: Vec<Fate> = all_fates.split_off(all_fates.len() - conversions.len());
             let Some(mut batch) = sent.take() else { continue };
-            if batch.settle(fates, &mut later) {
+            if batch.settle(fates, &mut passed) {
                 self.queue.count_failure();
             }
             if !batch.is_empty() {

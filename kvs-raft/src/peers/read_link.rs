@@ -1,8 +1,10 @@
 //! `ReadLink` sends reads to the leader on a connection of their own, so that they wait for no commit of other clients,
 //! and get no receipt. Only the reads of a client without other pending requests take this way.
 //!
-//! Invariant: a read without a result returns to the queue. It can run again, because the later requests of its client
-//! have [waited](crate::requests::open_reads).
+//! Invariants:
+//! * the reads of a client complete in their order, although their results arrive in any order;
+//! * a read that has not completed returns to the queue. It can run again, because the later requests of its client have
+//!   [waited](crate::requests::open_reads).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -40,11 +42,37 @@ pub(super) struct ReadLink {
 struct SentReads {
     /// The level of the leader.
     level: u32,
-    /// The reads without a result, by their number.
-    pending: BTreeMap<u64, SentBatch>,
+    /// The reads that have not completed, by their number.
+    pending: BTreeMap<u64, SentRead>,
     next_number: u64,
     /// The messages that are not written yet.
     output: Vec<u8>,
+}
+
+struct SentRead {
+    batch: SentBatch,
+    /// Whether the read with the previous number is from the same client.
+    follows_previous: bool,
+    /// A result that waits for the previous read.
+    result: Option<WireResult>,
+}
+
+impl SentReads {
+    /// Stores the result of a read, and takes the reads that may complete now.
+    fn receive(&mut self, number: u64, result: WireResult) -> Vec<(SentBatch, WireResult)> {
+        if let Some(read) = self.pending.get_mut(&number) {
+            read.result = Some(result);
+        }
+        (number..).map_while(|number| self.take_if_due(number)).collect()
+    }
+
+    fn take_if_due(&mut self, number: u64) -> Option<(SentBatch, WireResult)> {
+        if self.pending.get(&number)?.follows_previous && self.pending.contains_key(&(number - 1)) {
+            return None;
+        }
+        let result = self.pending.get_mut(&number)?.result.take()?;
+        Some((self.pending.remove(&number)?.batch, result))
+    }
 }
 
 impl ReadLink {
@@ -61,8 +89,9 @@ impl ReadLink {
             return;
         }
         let line = encode(&clients, follower, term, sent.level);
-        for read in clients.into_iter().flat_map(PendingBatch::into_singles) {
-            sent.pending.insert(sent.next_number, self.queue.mark_sent(read, line.len()));
+        for (position, read) in clients.into_iter().flat_map(|client| client.into_singles().enumerate()) {
+            let batch = self.queue.mark_sent(read, line.len());
+            sent.pending.insert(sent.next_number, SentRead { batch, follows_previous: position > 0, result: None });
             sent.next_number += 1;
         }
         sent.output.extend(line);
@@ -79,10 +108,10 @@ impl ReadLink {
         }
     }
 
-    /// Returns the reads without a result to the queue.
+    /// Returns the reads that have not completed to the queue.
     pub(super) fn close(&self) {
         let Some(sent) = self.sent.locked().take() else { return };
-        for read in sent.pending.values().rev().filter_map(SentBatch::take) {
+        for read in sent.pending.values().rev().filter_map(|read| read.batch.take()) {
             self.queue.requeue(read);
         }
     }
@@ -120,10 +149,12 @@ impl ReadLink {
             if result == WireResult::NoLeader {
                 return Err(io::Error::other("the receiver of a read is not the leader"));
             }
-            let read = self.sent.locked().as_mut().and_then(|sent| sent.pending.remove(&number));
-            // The read is gone if it has timed out.
-            if let Some(read) = read.as_ref().and_then(SentBatch::take) {
-                read.complete([result.into()]);
+            let due = self.sent.locked().as_mut().map(|sent| sent.receive(number, result));
+            for (read, result) in due.unwrap_or_default() {
+                // The read is gone if it has timed out.
+                if let Some(read) = read.take() {
+                    read.complete([result.into()]);
+                }
             }
         }
         Ok(())
@@ -131,7 +162,8 @@ impl ReadLink {
 
     /// Whether there is memory for the next results.
     fn has_memory(&self) -> bool {
-        self.sent.locked().as_ref().and_then(|sent| sent.pending.values().next()).is_none_or(SentBatch::has_memory)
+        let sent = self.sent.locked();
+        sent.as_ref().and_then(|sent| sent.pending.values().next()).is_none_or(|read| read.batch.has_memory())
     }
 }
 
@@ -151,4 +183,38 @@ fn encode(clients: &[PendingBatch], follower: u64, term: u64, level: u32) -> Vec
     }
     line.extend_from_slice(b"]}}\n");
     line
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::{Operation, Work};
+
+    use super::*;
+    use crate::base::platform::simulate;
+    use crate::requests::pending::Origin;
+    use crate::simulation::sender::Sender;
+
+    #[test]
+    fn a_result_waits_only_for_the_earlier_reads_of_its_own_client() {
+        simulate(0, async {
+            let queue = Arc::<Queue>::default();
+            let link = ReadLink::new(Arc::clone(&queue));
+            *link.sent.locked() = Some(SentReads::default());
+            let pipeline = Sender::Pipeline(Arc::default());
+            let mut results = [&pipeline, &pipeline, &Sender::Client].map(|sender| {
+                let (completion, result) = sender.completion();
+                queue.push(Work::Operation(Operation::Get { key: b"k".into() }), Origin::Local, completion);
+                result
+            });
+            link.send(&mut queue.next_batch().await.unwrap(), 1, 1);
+
+            let mut completed_by = |number| {
+                link.complete(vec![(number, WireResult::Missing)]).unwrap();
+                results.each_mut().map(|result| result.try_recv().is_ok())
+            };
+            assert_eq!(completed_by(1), [false, false, false]);
+            assert_eq!(completed_by(2), [false, false, true]);
+            assert_eq!(completed_by(0), [true, true, false]);
+        });
+    }
 }

@@ -1,5 +1,6 @@
 //! `OpenReads` tracks the reads that a follower has sent to the leader without a [receipt](crate::storage::receipts),
-//! which keeps their values out of the log. If its response is lost, such a read runs again.
+//! which keeps their values out of the log. If its response is lost, such a read runs again, or fails if a later write
+//! of its client may have run.
 //!
 //! Invariant: a request stays in the queue while an open read of its client must not run after it. A read that went
 //! [beside the writes](OpenReads::begin_apart) holds all later requests, and any other holds the writes of its keys.

@@ -1,11 +1,11 @@
 //! Defines `PendingBatch`, the requests that are run or forwarded together, with the receivers of their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::lanes::{Barrier, Choice, Lane, LaneId, Lanes, Place};
+use kvs_engine::lanes::{Barrier, Choice, Lane, LaneId, Lanes, OVERTAKEN, Place};
 use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 
@@ -34,7 +34,8 @@ pub(super) struct Waiter {
     busy: Option<BusyGuard>,
     origin: Origin,
     arrived: Instant,
-    /// Keeps direct reads of the lane from passing this request: a read until it has run, and a write until it ends.
+    /// Keeps direct reads of the lane from passing this request: a read until its round is kept, and a write until it
+    /// ends.
     barrier: Option<Barrier>,
     /// Whether the size of a result was reported to the completion.
     is_charged: bool,
@@ -167,8 +168,8 @@ impl PendingBatch {
         readers.into_values().map(|waiters| Self { waiters }).collect()
     }
 
-    /// Chooses the reads that are forwarded without a receipt: those that may run again after the later requests of
-    /// their client. A client that sends scripts keeps all receipts, because each script would wait for such a read.
+    /// Chooses the reads that are forwarded without a receipt: those whose keys no later request of their client in this
+    /// batch writes. A client that sends scripts keeps all receipts, because each script would wait for such a read.
     pub(crate) fn waive_receipts(&mut self, open_reads: &OpenReads) {
         let mut later: BTreeMap<LaneId, WrittenKeys> = BTreeMap::new();
         let mut earlier_reads = self.waiters.iter().filter(|(_, waiter)| waiter.work.is_read_only()).count();
@@ -262,27 +263,27 @@ impl PendingBatch {
     /// Handles a forwarded batch whose response is lost. Keeps the requests that can be sent again, and completes the
     /// others. Returns whether one has failed.
     ///
-    /// `later` has the keys of each lane's later requests that may have run, and gets those of this batch. A write never
-    /// runs after such a request, and a read only if it has other keys.
-    pub(crate) fn settle(&mut self, fates: Vec<Fate>, later: &mut BTreeMap<LaneId, WrittenKeys>) -> bool {
+    /// `passed` has the lanes of the later writes that may have run, and gets those of this batch. No request runs after
+    /// such a write. The reads behind a lane's last write all run again, so that they keep their order.
+    pub(crate) fn settle(&mut self, fates: Vec<Fate>, passed: &mut BTreeSet<LaneId>) -> bool {
         let mut has_failed = false;
         for ((place, waiter), fate) in take(&mut self.waiters).into_iter().zip(fates).rev() {
-            let (work, is_read) = (&waiter.work, waiter.work.is_read_only());
+            let may_have_written = !waiter.work.is_read_only() && !matches!(fate, Fate::NoEffect);
+            if may_have_written {
+                passed.insert(place.lane());
+            }
+            if !passed.contains(&place.lane()) {
+                self.waiters.push((place, waiter));
+                continue;
+            }
+
             let result = match fate {
                 Fate::Ran(result) => result,
-                Fate::Unknown if !is_read => Err(Error::OutcomeUnknown),
-                _ if later.get(&place.lane()).is_some_and(|keys| !is_read || keys.may_affect(work)) => {
-                    Err(Error::NoLeader)
-                }
-                _ => {
-                    self.waiters.push((place, waiter));
-                    continue;
-                }
+                _ if may_have_written => Err(Error::OutcomeUnknown),
+                _ if waiter.completion.lane().is_some() => Err(OVERTAKEN),
+                _ => Err(Error::NoLeader),
             };
-            has_failed |= matches!(result, Err(Error::OutcomeUnknown | Error::NoLeader));
-            if !matches!(result, Err(Error::NoLeader)) {
-                later.entry(place.lane()).or_default().add(work);
-            }
+            has_failed |= matches!(result, Err(Error::OutcomeUnknown | Error::NoLeader)) || result == Err(OVERTAKEN);
             waiter.complete(result);
         }
         self.waiters.reverse();
@@ -295,6 +296,12 @@ impl PendingBatch {
         for (((_, waiter), result), has_effect) in self.waiters.iter_mut().zip(results).zip(have_effects) {
             waiter.is_harmless = !has_effect;
             waiter.is_charged = result.as_ref().is_some_and(|result| waiter.completion.charge(result));
+        }
+    }
+
+    /// Lets later reads of the same lanes run directly. Call it when the batch can no longer return to the queue.
+    pub(crate) fn release_reads(&mut self) {
+        for (_, waiter) in &mut self.waiters {
             if waiter.work.is_read_only() {
                 waiter.barrier = None;
             }
@@ -359,6 +366,13 @@ impl SentBatch {
         let mut sent = self.0.locked();
         let rest = sent.batch.as_mut()?.split_off(count);
         std::mem::replace(&mut sent.batch, rest)
+    }
+
+    /// See [`PendingBatch::release_reads`].
+    pub(crate) fn release_reads(&self) {
+        if let Some(batch) = &mut self.0.locked().batch {
+            batch.release_reads();
+        }
     }
 
     /// See [`PendingBatch::has_memory`].

@@ -2,8 +2,10 @@
 //! the leader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use futures::future::join;
+use futures::future::{join, join_all};
+use kvs_engine::lanes::OVERTAKEN;
 use kvs_engine::{Operation, Outcome, Result, Work};
 use openraft::Instant as _;
 use serde_json::value::to_raw_value;
@@ -116,5 +118,56 @@ fn pipelined_reads_and_writes_keep_their_order_when_the_leader_is_killed() {
             servers.wait_until_stable().await;
             assert_eq!(pipelines.check(servers).await, 60);
         });
+    }
+}
+
+/// For a second, a client of `follower` pipelines a read of `lock` and a write of another key, while the leader is
+/// replaced. Returns the results of the reads.
+async fn reads_before_writes(servers: &Servers, follower: usize, replace: impl Future) -> Vec<Option<Result<Outcome>>> {
+    prepare(servers, follower).await;
+    let sender = Sender::Pipeline(Arc::default());
+    let send = |operation| servers.submit_from(&sender, follower, Work::Operation(operation));
+    let client = async {
+        let mut pairs = Vec::new();
+        for _ in 0..100 {
+            let read = send(Operation::Get { key: KEY.into() });
+            pairs.push(join(read, send(Operation::Set { key: b"other".into(), value: b"1".into() })));
+            sleep(ms(10)).await;
+        }
+        join_all(pairs).await
+    };
+    let fault = async {
+        sleep(ms(500)).await;
+        replace.await;
+    };
+
+    let (reads, writes): (Vec<_>, Vec<_>) = join(client, fault).await.0.into_iter().unzip();
+    assert!(writes.iter().all(|write| *write == Some(Ok(Outcome::Done))), "{writes:?}");
+    reads
+}
+
+#[test]
+fn after_a_crash_no_read_is_repeated_behind_a_write_of_another_key() {
+    with_group(3, 3, async |servers, leader| {
+        platform::make_steady();
+        platform::set_conditions(Conditions { round_trip: ms(50), ..Conditions::default() });
+        let mut reads = reads_before_writes(servers, (leader + 1) % 3, servers.kill(leader)).await;
+        reads.dedup();
+        assert_eq!(reads, [Ok(value("old")), Err(OVERTAKEN), Ok(value("old"))].map(Some));
+    });
+}
+
+#[test]
+fn a_leader_that_stops_in_order_fails_no_pipelined_read() {
+    for (round_trip, fsync) in [(ms(0), ms(1)), (ms(50), ms(1)), (ms(50), ms(100))] {
+        for distance in [1, 2] {
+            with_group(3, 2, async |servers, leader| {
+                platform::make_steady();
+                platform::set_conditions(Conditions { round_trip, fsync, ..Conditions::default() });
+                let mut reads = reads_before_writes(servers, (leader + distance) % 3, servers.stop(leader)).await;
+                reads.dedup();
+                assert_eq!(reads, [Some(Ok(value("old")))], "{round_trip:?}, {fsync:?}");
+            });
+        }
     }
 }

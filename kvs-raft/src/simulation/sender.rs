@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::base::lock::Lock as _;
 
-pub(super) enum Sender {
+pub(crate) enum Sender {
     /// The member itself, whose requests have no lane.
     Member,
     /// A client without other requests.
@@ -24,7 +24,7 @@ struct Reply {
 
 impl Sender {
     /// The completion of one request, and its result.
-    pub(super) fn completion(&self) -> (Completion, oneshot::Receiver<Result<Outcome>>) {
+    pub(crate) fn completion(&self) -> (Completion, oneshot::Receiver<Result<Outcome>>) {
         let lane = match self {
             Self::Member => None,
             Self::Client => Some(Arc::default()),
