@@ -27,6 +27,7 @@ use crate::channels::tracker::Mode;
 use crate::clients::Client;
 use crate::command::Command;
 use crate::credit::JobStep;
+use crate::limits::MAX_ATOMIC_VALUE_BYTES;
 use crate::named_keys::slotted_words;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
@@ -49,6 +50,8 @@ pub struct Session {
     is_watching: bool,
     /// The rest of a command that runs one key at a time.
     parts: Option<Parts>,
+    /// `MGET` of larger values runs one key at a time.
+    max_atomic_bytes: usize,
     has_own_clock: bool,
     /// Whether a write may need the client's credit: the disk is full, or the client has asked for a job.
     is_disk_full: bool,
@@ -79,6 +82,7 @@ impl Session {
             transaction: None,
             is_watching: false,
             parts: None,
+            max_atomic_bytes: MAX_ATOMIC_VALUE_BYTES,
             has_own_clock: false,
             is_disk_full: false,
             has_fetched: false,
@@ -98,6 +102,13 @@ impl Session {
     #[must_use]
     pub fn with_own_clock(self, has_own_clock: bool) -> Self {
         Self { has_own_clock, ..self }
+    }
+
+    /// Sets the memory that one reply may take, in bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reply_memory(self, bytes: usize) -> Self {
+        Self { max_atomic_bytes: bytes.min(MAX_ATOMIC_VALUE_BYTES), ..self }
     }
 
     /// Sets whether only the reserve of the disk is left.
@@ -159,7 +170,7 @@ impl Session {
             self.track(request.as_ref().map_or(&[], Request::commands));
         }
         let accepted = match request {
-            Ok(Request::Command(command)) if parts::is_too_large(&command, value_bytes) => {
+            Ok(Request::Command(command)) if parts::is_too_large(&command, self.max_atomic_bytes, value_bytes) => {
                 self.parts = Some(Parts::of(command));
                 return self.next_part();
             }

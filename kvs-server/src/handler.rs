@@ -205,6 +205,11 @@ impl Handler {
         self.store.value_bytes_at_most(key)
     }
 
+    /// The memory that one reply may take, in bytes.
+    pub(crate) fn reply_memory_bytes(&self) -> usize {
+        self.scripts.program_limits().result_bytes
+    }
+
     /// Runs a job on one of the threads for slow requests. If their queue is full, the job is dropped.
     pub(crate) fn spawn_slow(&self, job: impl FnOnce() + Send + 'static) {
         let _ = self.slow.spawn(job);

@@ -7,12 +7,12 @@ use kvs_protocol::Verb;
 use super::request::{Accepted, Request};
 use crate::args::check_name;
 use crate::command::Command;
-use crate::limits::{MAX_ATOMIC_KEYS, MAX_ATOMIC_VALUE_BYTES};
+use crate::limits::MAX_ATOMIC_KEYS;
 use crate::replies::{Format, Part};
 
 /// Whether a command must be split. `value_bytes` returns an upper bound for the size of the value of a stored key.
-pub(super) fn is_too_large(command: &Command, value_bytes: &dyn Fn(&[u8]) -> usize) -> bool {
-    let has_long_values = || command.keys().map(|key| value_bytes(&key)).sum::<usize>() > MAX_ATOMIC_VALUE_BYTES;
+pub(super) fn is_too_large(command: &Command, max_value_bytes: usize, value_bytes: &dyn Fn(&[u8]) -> usize) -> bool {
+    let has_long_values = || command.keys().map(|key| value_bytes(&key)).sum::<usize>() > max_value_bytes;
     command.row.is_per_key
         && (command.keys().len() > MAX_ATOMIC_KEYS || command.row.returns_values && has_long_values())
 }

@@ -170,6 +170,7 @@ impl Intake {
             client.set_token_name(self.client.session.token_name());
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
+                .with_reply_memory(shared.handler.reply_memory_bytes())
                 .with_own_clock(!shared.handler.writes.is_of_group())
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
