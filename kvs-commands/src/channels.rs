@@ -11,6 +11,7 @@ pub(crate) mod notifications;
 mod subscriber;
 pub(crate) mod tracker;
 pub(crate) mod tracking;
+mod unconfirmed;
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -21,9 +22,9 @@ use kvs_engine::feed::{Direction, Event, Feed, Group, Subject, Subscribers, Subs
 use kvs_protocol::channels::{HIDDEN, SHARD};
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
-use inbox::{Arrival, Frame};
+use inbox::Frame;
 pub use inbox::{Inbox, Loss};
-use lists::{Audience, Lists};
+use lists::{Audience, Listener, Lists};
 use notifications::{Choice, Classes, Notification, PREFIX, Saver, Setting};
 pub use subscriber::Subscriber;
 use tracking::Tracking;
@@ -58,8 +59,6 @@ pub struct Channels {
     /// Taken under the key locks and under the feed's lock. Only the lock of an inbox is taken under it.
     lists: Mutex<Lists>,
     feed: OnceLock<Weak<Feed>>,
-    /// The index of the log entry whose messages are being delivered.
-    entry: AtomicU64,
     subscribers: AtomicUsize,
     pub(crate) notifications: Setting,
     tracking: Tracking,
@@ -95,12 +94,6 @@ impl Channels {
     #[must_use]
     pub fn group(&self) -> Option<Arc<dyn Group>> {
         self.feed()?.group()
-    }
-
-    /// Records that the next events belong to the log entry with this index.
-    #[doc(hidden)]
-    pub fn begin_entry(&self, index: u64) {
-        self.entry.store(index, Ordering::Relaxed);
     }
 
     /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
@@ -274,21 +267,22 @@ impl Channels {
         }
     }
 
-    /// Lists a subscription that is about to begin or to end.
-    fn begin_change(&self, subject: &Subject, number: u64, inbox: &Arc<Inbox>) {
+    /// See [`Lists::add`].
+    fn add_listener(&self, subject: &Subject, number: u64, listener: Listener) {
         if subject.name().starts_with(PREFIX.as_bytes()) {
             self.keep_strings();
         }
-        if self.lock().begin_change(subject, number, inbox) {
+        if self.lock().add(subject, number, listener) {
             self.count_subject(subject, Direction::Subscribe);
         }
     }
 
-    fn end_change(&self, subject: &Subject, number: u64, direction: Direction) {
-        if direction == Direction::Subscribe {
-            self.lock().keep(subject, number);
-        } else if self.lock().remove(subject, number) {
-            self.count_subject(subject, Direction::Unsubscribe);
+    /// See [`Lists::remove`].
+    fn remove_listener(&self, subjects: &[Subject], number: u64, end: Option<u64>) {
+        for subject in subjects {
+            if self.lock().remove(subject, number, end) {
+                self.count_subject(subject, Direction::Unsubscribe);
+            }
         }
     }
 
@@ -315,14 +309,13 @@ impl Channels {
     /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`. Skips
     /// the subscribers whose scope does not cover `needed`.
     fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8], needed: Scope) {
-        let entry = self.entry.load(Ordering::Relaxed);
         let send = |audience: &Audience, words: &[&[u8]]| {
             let mut frame = Vec::new();
             write_array(&mut frame, words.len());
             words.iter().for_each(|word| write_bulk(&mut frame, word));
             let frame = Frame::of_message(frame, &self.held_bytes);
             for listener in audience.listeners.values() {
-                listener.inbox.push_message(&frame, needed, Arrival { entry, is_changing: listener.is_changing });
+                listener.inbox.push_message(&frame, needed, listener.span);
             }
             self.delivered.fetch_add(audience.listeners.len() as u64, Ordering::Relaxed);
         };

@@ -135,7 +135,6 @@ impl Clients {
                 names.iter().map(Vec::as_slice).filter(|it| shards.check_owner(it).is_err()).collect();
             if !foreign.is_empty() {
                 subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version(), None);
-                subscriber.inbox().wake();
             }
         }
     }

@@ -23,6 +23,8 @@ use crate::value::{Failure, OK, Result, Value};
 use crate::watch::{self, WatchedKey};
 
 const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
+/// About the memory of one confirmation of a subscription.
+const CONFIRMATION_BYTES: usize = 128;
 
 /// A command whose number of words is valid.
 #[derive(Debug, Clone)]
@@ -80,9 +82,10 @@ impl Command {
         keys.into_iter().map(|key| stored_key(self.database, key).into_owned()).collect()
     }
 
-    /// The memory of the words, in bytes.
+    /// The memory of the words, and of the confirmations that a subscription holds for them, in bytes.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.bytes.len() + size_of_val(&self.ends[..])
+        let confirmations = if self.row.control == Some(Control::Subscribe) { self.ends.len() - 1 } else { 0 };
+        self.bytes.len() + size_of_val(&self.ends[..]) + confirmations * CONFIRMATION_BYTES
     }
 
     /// The row that determines the label and the memory of the reply. It differs only for the conditional forms of

@@ -60,6 +60,22 @@ impl Format {
         self.part == Part::Watch
     }
 
+    /// Whether the request begins or ends subscriptions. Unless it fails, [`Inbox::confirm`](crate::Inbox::confirm)
+    /// replaces its reply.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_subscription(self) -> bool {
+        self.part == Part::Confirmed
+    }
+
+    /// The version of RESP that the connection had when the request was read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn version(self) -> Version {
+        self.version
+    }
+
     /// Separates the reply from the error of a command.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use crate::base::level::ONE_SERVER_LEVEL;
 use crate::node::{Leader, Node};
 use questions::Question;
 
-/// The queues are bounded by the number of clients, because a client waits for the result of each change and question.
+/// The queues are bounded, because each change and question is a pending request of a client.
 struct Clients {
     node: Arc<Node>,
     changes: UnboundedSender<SubscriptionChange>,

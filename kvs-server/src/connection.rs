@@ -28,6 +28,7 @@ mod pipeline;
 mod reader;
 mod shards;
 mod stalled_reader;
+mod subscribing;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod transport;

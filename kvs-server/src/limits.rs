@@ -37,6 +37,9 @@ pub const MAX_PIPELINE_REQUESTS: usize = 1024;
 /// Maximum size of the keys and values in a connection's pending requests, in bytes. The request that crosses this
 /// limit is still accepted, so that even a request of the maximum size can run.
 pub const MAX_PIPELINE_BYTES: usize = 1024 * 1024;
+/// Replaces both limits for commands that begin or end subscriptions. About 30,000 of them fit. Celery sends one for
+/// each task of a group, and its next subscription must not wait for them.
+pub(crate) const MAX_SUBSCRIBING_BYTES: usize = 16 * 1024 * 1024;
 /// If a connection has more bytes of unread responses than this, its requests wait. The response that crosses this
 /// limit is still accepted.
 pub const MAX_OUTPUT_BYTES: usize = 1024 * 1024;

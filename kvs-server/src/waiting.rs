@@ -119,10 +119,6 @@ impl Listener for Waiting {
         self.wake_watchers();
     }
 
-    fn begin_entry(&self, index: u64) {
-        self.channels.begin_entry(index);
-    }
-
     fn gap(&self) {
         self.waiters.wake_all();
         self.channels.report_gap();

@@ -1,7 +1,9 @@
-//! `Change` begins or ends some subscriptions of one connection. In a group, it takes effect at a place in the log that
-//! the leader chooses. The inbox holds all messages until that place is known, and then sorts them around it.
+//! `Change` begins or ends some subscriptions of one connection. In a group, its command is confirmed when the leader
+//! counts the change, and this member has applied the log up to that point.
 //!
-//! Invariant: a subscription is listed during its whole change, because a message can arrive before the leader's response.
+//! Invariants:
+//! * a subscription begins when its command runs, because libraries publish without waiting for the confirmation;
+//! * a subscription lasts until its end is confirmed, so it gets each message that was acknowledged before that command.
 
 use std::sync::Arc;
 
@@ -10,6 +12,8 @@ use kvs_engine::{Completion, Error, Outcome};
 
 use super::Channels;
 use super::inbox::Inbox;
+use super::lists::Listener;
+use super::unconfirmed::Span;
 
 /// The reply of a command that waits for its change.
 pub(crate) struct Later {
@@ -33,42 +37,48 @@ pub(super) struct Change {
     /// The number of the connection.
     pub(super) number: u64,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) direction: Direction,
     /// The subscriptions that begin or end.
     pub(super) subjects: Vec<Subject>,
     pub(super) confirmations: Vec<Vec<u8>>,
 }
 
 impl Change {
-    /// Makes the change. Without `later`, it takes effect here at once, and on the leader a moment afterwards.
-    pub(super) fn run(self, later: Option<Later>) {
-        let channels = Arc::clone(&self.channels);
-        let mut change = SubscriptionChange { subjects: self.subjects.clone(), direction: self.direction, done: None };
-        self.begin();
-        match later {
-            Some(later) => {
-                change.done = Some(Box::new(move |boundary| {
-                    self.finish(boundary);
-                    later.finish(boundary);
-                }));
+    /// Begins the subscriptions. Without `later`, the confirmations don't wait for the leader.
+    pub(super) fn subscribe(self, later: Option<Later>) {
+        let Self { channels, number, inbox, subjects, confirmations } = self;
+        let begin = match later {
+            Some(_) => inbox.hold_confirmations(confirmations),
+            None => inbox.push_confirmations(confirmations),
+        };
+        for subject in &subjects {
+            let listener = Listener { inbox: Arc::clone(&inbox), span: Span { begin, end: None } };
+            channels.add_listener(subject, number, listener);
+        }
+
+        let done = later.map(|later| Box::new(|boundary| later.finish(boundary)) as _);
+        report(&channels, SubscriptionChange { subjects, direction: Direction::Subscribe, done });
+    }
+
+    /// Ends the subscriptions. Without `later`, they end at once.
+    pub(super) fn unsubscribe(self, later: Option<Later>) {
+        let Self { channels, number, inbox, subjects, confirmations } = self;
+        let mut change =
+            SubscriptionChange { subjects: subjects.clone(), direction: Direction::Unsubscribe, done: None };
+        if let Some(later) = later {
+            let command = inbox.hold_confirmations(confirmations);
+            for subject in &subjects {
+                channels.lock().set_end(subject, number, command);
             }
-            None => self.finish(Boundary::Now),
+            let channels = Arc::clone(&channels);
+            change.done = Some(Box::new(move |boundary| {
+                channels.remove_listener(&subjects, number, Some(command));
+                later.finish(boundary);
+            }));
+        } else {
+            channels.remove_listener(&subjects, number, None);
+            inbox.push_confirmations(confirmations);
         }
         report(&channels, change);
-    }
-
-    fn begin(&self) {
-        self.inbox.hold();
-        for subject in &self.subjects {
-            self.channels.begin_change(subject, self.number, &self.inbox);
-        }
-    }
-
-    fn finish(self, boundary: Boundary) {
-        for subject in &self.subjects {
-            self.channels.end_change(subject, self.number, self.direction);
-        }
-        self.inbox.release(self.direction, boundary, self.confirmations);
     }
 }
 

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use kvs_engine::feed::{Boundary, Direction};
 use kvs_protocol::resp::Version;
 
+use super::unconfirmed::{Span, Unconfirmed};
 use crate::limits::{MAX_HELD_MESSAGE_BYTES, MAX_LAG_BYTES};
 use crate::scope::Scope;
 
@@ -34,6 +34,10 @@ impl Frame {
         Arc::new(Self { bytes, held_bytes: Some(Arc::clone(held_bytes)) })
     }
 
+    fn of_confirmations(bytes: Vec<Vec<u8>>) -> impl Iterator<Item = Arc<Self>> {
+        bytes.into_iter().map(|bytes| Arc::new(Self { bytes, held_bytes: None }))
+    }
+
     fn held_bytes(&self) -> usize {
         self.held_bytes.as_ref().map_or(0, |bytes| bytes.load(Ordering::Relaxed))
     }
@@ -43,15 +47,6 @@ impl Drop for Frame {
     fn drop(&mut self) {
         self.held_bytes.as_ref().inspect(|bytes| _ = bytes.fetch_sub(self.bytes.len(), Ordering::Relaxed));
     }
-}
-
-/// How a message has reached an inbox. The default is for a message that belongs to no entry of the log.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Arrival {
-    /// The index of its entry in the log of a group.
-    pub(super) entry: u64,
-    /// Whether its subscription is about to begin or to end.
-    pub(super) is_changing: bool,
 }
 
 /// Why a subscriber has lost messages, and must be disconnected.
@@ -73,11 +68,10 @@ pub struct Inbox {
 #[derive(Debug, Default)]
 struct State {
     frames: VecDeque<Arc<Frame>>,
-    /// During a change of the subscriptions: the messages that have arrived since its start.
-    held: Option<Vec<(Arc<Frame>, Arrival)>>,
+    unconfirmed: Unconfirmed<Arc<Frame>>,
     /// The part of the first frame that is in the connection's output, in bytes.
     written_bytes: usize,
-    /// The size of the rest of the messages in `frames` and in `held`, in bytes.
+    /// The size of the rest of the messages in `frames` and in `unconfirmed`, in bytes.
     queued_bytes: usize,
     /// The size of the messages that are in the connection's output, in bytes.
     unread_bytes: usize,
@@ -85,6 +79,15 @@ struct State {
     waker: Option<Waker>,
     /// The databases whose notifications the subscriber may receive.
     scope: Scope,
+}
+
+impl State {
+    fn push(&mut self, frame: Arc<Frame>, span: Span) {
+        match self.unconfirmed.place_for(span) {
+            Some(held) => held.push(frame),
+            None => self.frames.push_back(frame),
+        }
+    }
 }
 
 impl Inbox {
@@ -151,7 +154,7 @@ impl Inbox {
     }
 
     /// Adds a message, if the subscriber has the scope that it needs.
-    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope, arrival: Arrival) {
+    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope, span: Span) {
         let mut state = self.lock();
         if !state.scope.covers(needed) {
             return;
@@ -162,42 +165,32 @@ impl Inbox {
         }
         if state.loss.is_none() {
             state.queued_bytes += frame.bytes.len();
-            match &mut state.held {
-                Some(held) => held.push((Arc::clone(frame), arrival)),
-                None => state.frames.push_back(Arc::clone(frame)),
-            }
+            state.push(Arc::clone(frame), span);
         }
         wake(state);
     }
 
-    /// Keeps further messages back until [`release`](Self::release).
-    pub(super) fn hold(&self) {
-        self.lock().held.get_or_insert_default();
+    /// Keeps the confirmations of a command back until [`confirm`](Self::confirm). Returns the number of the command.
+    pub(super) fn hold_confirmations(&self, confirmations: Vec<Vec<u8>>) -> u64 {
+        self.lock().unconfirmed.add(Frame::of_confirmations(confirmations).collect())
     }
 
-    /// Puts the confirmations of a change among the held messages, and drops the messages that lie outside of their
-    /// subscription. The end of the command wakes the connection.
-    pub(super) fn release(&self, direction: Direction, boundary: Boundary, confirmations: Vec<Vec<u8>>) {
-        let state = &mut *self.lock();
-        let begins = direction == Direction::Subscribe;
-        let mut later = Vec::new();
-        for (frame, Arrival { entry, is_changing }) in state.held.take().unwrap_or_default() {
-            let is_earlier = if let Boundary::After(last) = boundary { entry <= last } else { !begins };
-            if is_changing && is_earlier == begins {
-                state.queued_bytes -= frame.bytes.len();
-            } else if is_earlier {
-                state.frames.push_back(frame);
-            } else {
-                later.push(frame);
-            }
+    /// Adds confirmations that wait only for those of earlier commands. Returns the number of the last such command.
+    pub(super) fn push_confirmations(&self, confirmations: Vec<Vec<u8>>) -> u64 {
+        let mut state = self.lock();
+        let begin = state.unconfirmed.last_number();
+        for frame in Frame::of_confirmations(confirmations) {
+            state.push(frame, Span { begin, end: None });
         }
-        state.frames.extend(confirmations.into_iter().map(|bytes| Arc::new(Frame { bytes, held_bytes: None })));
-        state.frames.extend(later);
+        wake(state);
+        begin
     }
 
-    /// Wakes the connection for confirmations that none of its commands has caused.
-    pub(crate) fn wake(&self) {
-        wake(self.lock());
+    /// Releases the confirmations of the oldest pending command. Call it in place of writing that command's reply.
+    #[doc(hidden)]
+    pub fn confirm(&self) {
+        let state = &mut *self.lock();
+        state.frames.extend(state.unconfirmed.confirm());
     }
 
     pub(super) fn lose(&self, loss: Loss) {
@@ -206,11 +199,11 @@ impl Inbox {
         wake(state);
     }
 
-    /// Drops all frames.
+    /// Drops all frames, except the confirmations of pending commands.
     pub(super) fn clear(&self) {
         let mut state = self.lock();
         (state.frames, state.written_bytes, state.queued_bytes) = (VecDeque::new(), 0, 0);
-        state.held = None;
+        state.unconfirmed.retain(|frame| frame.held_bytes.is_none());
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -232,7 +225,7 @@ mod tests {
     fn a_message_is_held_once_and_leaves_in_pieces() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 2].map(|()| Inbox::default()));
         let frame = Frame::of_message(b"*1\r\n$4\r\nnews\r\n".to_vec(), &held_bytes);
-        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING, Arrival::default()));
+        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING, Span::default()));
         drop(frame);
         for inbox in &inboxes {
             assert_eq!(held_bytes.load(Ordering::Relaxed), 14);
@@ -246,32 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn held_messages_are_sorted_around_the_confirmation() {
-        let written = |direction, boundary| {
-            let (held_bytes, inbox) = (Arc::default(), Inbox::default());
-            inbox.hold();
-            // The upper case is for the subscription that changes.
-            for (name, entry) in [(b'a', 7), (b'A', 7), (b'b', 8), (b'B', 8)] {
-                let arrival = Arrival { entry, is_changing: name.is_ascii_uppercase() };
-                inbox.push_message(&Frame::of_message(vec![name], &held_bytes), Scope::NOTHING, arrival);
-            }
-            inbox.release(direction, boundary, vec![b"|".to_vec()]);
-            let mut out = Vec::new();
-            inbox.write(Version::Two, 0, &mut out);
-            assert_eq!(inbox.queued_bytes(), 0);
-            String::from_utf8(out).unwrap()
-        };
-        assert_eq!(written(Direction::Subscribe, Boundary::After(7)), "a|bB");
-        assert_eq!(written(Direction::Unsubscribe, Boundary::After(7)), "aA|b");
-        assert_eq!(written(Direction::Subscribe, Boundary::Now), "|aAbB");
-        assert_eq!(written(Direction::Unsubscribe, Boundary::Now), "aAbB|");
-    }
-
-    #[test]
     fn the_subscribers_of_different_channels_share_one_limit() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 40].map(|()| Inbox::default()));
         for inbox in inboxes.iter().cycle().take(4 * inboxes.len()) {
-            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING, Arrival::default());
+            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING, Span::default());
         }
         assert!(held_bytes.load(Ordering::Relaxed) <= 2 * MAX_HELD_MESSAGE_BYTES);
         assert!(inboxes.iter().all(|inbox| inbox.loss() == Some(Loss::Lag) && inbox.holds_scarce_memory()));

@@ -8,6 +8,7 @@ use kvs_protocol::channels::SHARD;
 use kvs_protocol::resp::Pattern;
 
 use super::inbox::Inbox;
+use super::unconfirmed::Span;
 
 #[derive(Debug, Default)]
 pub(super) struct Lists {
@@ -28,38 +29,41 @@ pub(super) struct Audience {
 #[derive(Debug)]
 pub(super) struct Listener {
     pub(super) inbox: Arc<Inbox>,
-    /// Whether the subscription is about to begin or to end.
-    pub(super) is_changing: bool,
+    pub(super) span: Span,
 }
 
 impl Lists {
-    /// Lists a subscription as changing. Returns whether it is new.
-    pub(super) fn begin_change(&mut self, subject: &Subject, number: u64, inbox: &Arc<Inbox>) -> bool {
+    /// Lists a subscription, in place of one that is about to end. Returns whether there was none.
+    pub(super) fn add(&mut self, subject: &Subject, number: u64, listener: Listener) -> bool {
         let new = || {
             let pattern = if let Subject::Pattern(text) = subject { Pattern::new(text) } else { None };
             Audience { pattern, listeners: BTreeMap::new() }
         };
         let audience = self.list_of(subject).entry(subject.name().to_vec()).or_insert_with(new);
-        audience.listeners.insert(number, Listener { inbox: Arc::clone(inbox), is_changing: true }).is_none()
+        audience.listeners.insert(number, listener).is_none()
     }
 
-    /// Records that a subscription has begun, unless its connection has ended meanwhile.
-    pub(super) fn keep(&mut self, subject: &Subject, number: u64) {
+    /// Records which command of the connection ends a subscription.
+    pub(super) fn set_end(&mut self, subject: &Subject, number: u64, command: u64) {
         let audience = self.list_of(subject).get_mut(subject.name());
         if let Some(listener) = audience.and_then(|audience| audience.listeners.get_mut(&number)) {
-            listener.is_changing = false;
+            listener.span.end = Some(command);
         }
     }
 
-    /// Returns whether the subscription was listed.
-    pub(super) fn remove(&mut self, subject: &Subject, number: u64) -> bool {
+    /// Removes a subscription if it has this end, which a later `SUBSCRIBE` resets. Returns whether it was removed.
+    pub(super) fn remove(&mut self, subject: &Subject, number: u64, end: Option<u64>) -> bool {
         let list = self.list_of(subject);
         let Some(audience) = list.get_mut(subject.name()) else { return false };
-        let was_listed = audience.listeners.remove(&number).is_some();
+        if audience.listeners.get(&number).is_none_or(|listener| listener.span.end != end) {
+            return false;
+        }
+
+        audience.listeners.remove(&number);
         if audience.listeners.is_empty() {
             list.remove(subject.name());
         }
-        was_listed
+        true
     }
 
     /// The patterns that begin with `prefix` and match a channel.

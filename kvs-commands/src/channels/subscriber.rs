@@ -69,9 +69,7 @@ impl Subscriber {
         for topic in TOPICS {
             subjects.extend(take(&mut names[topic as usize]).iter().map(|name| topic.subject(name)));
         }
-        for subject in &subjects {
-            self.channels.end_change(subject, self.number, Direction::Unsubscribe);
-        }
+        self.channels.remove_listener(&subjects, self.number, None);
         self.set_bytes(0);
         self.inbox.clear();
         let done = later.map(|later| Box::new(|boundary| later.finish(boundary)) as _);
@@ -107,7 +105,7 @@ impl Subscriber {
         later: Option<Later>,
     ) {
         let mut names = self.names();
-        let mut change = self.change(Direction::Subscribe);
+        let mut change = self.change();
         for name in wanted {
             if names[topic as usize].insert(name.to_vec()) {
                 self.set_bytes(self.bytes() + bytes_of(name));
@@ -115,7 +113,7 @@ impl Subscriber {
             }
             change.confirmations.push(confirmation(command, Some(name), count(&names, topic), version));
         }
-        change.run(later);
+        change.subscribe(later);
     }
 
     /// Ends the subscription to each name. Without names, ends all subscriptions of this topic.
@@ -128,7 +126,7 @@ impl Subscriber {
         later: Option<Later>,
     ) {
         let mut names = self.names();
-        let mut change = self.change(Direction::Unsubscribe);
+        let mut change = self.change();
         let unwanted: Vec<Vec<u8>> = match unwanted {
             [] => names[topic as usize].iter().cloned().collect(),
             some => some.iter().map(|name| name.to_vec()).collect(),
@@ -143,13 +141,13 @@ impl Subscriber {
             }
             change.confirmations.push(confirmation(command, Some(name), count(&names, topic), version));
         }
-        change.run(later);
+        change.unsubscribe(later);
     }
 
-    fn change(&self, direction: Direction) -> Change {
+    fn change(&self) -> Change {
         let channels = Arc::clone(&self.channels);
         let inbox = Arc::clone(&self.inbox);
-        Change { channels, number: self.number, inbox, direction, subjects: Vec::new(), confirmations: Vec::new() }
+        Change { channels, number: self.number, inbox, subjects: Vec::new(), confirmations: Vec::new() }
     }
 
     fn set_bytes(&self, bytes: usize) {

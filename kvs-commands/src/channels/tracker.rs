@@ -5,8 +5,9 @@ use std::sync::Arc;
 use kvs_protocol::resp::Version;
 
 use super::Channels;
-use super::inbox::{Arrival, Frame, Inbox};
+use super::inbox::{Frame, Inbox};
 use super::tracking::{Courier, Receiver};
+use super::unconfirmed::Span;
 use crate::encoding::write_value;
 use crate::scope::Scope;
 use crate::value::Value;
@@ -72,17 +73,17 @@ impl Drop for Tracker {
 
 impl Courier for Channels {
     fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Scope) {
-        let push = |inbox: &Inbox, start: &[&[u8]], version| {
+        let push = |inbox: &Inbox, span, start: &[&[u8]], version| {
             let (words, mut frame) = (start.iter().copied().map(Value::bytes).chain([keys.clone()]), Vec::new());
             write_value(&mut frame, &Value::Array(words.collect()), version);
-            inbox.push_message(&Frame::of_message(frame, &self.held_bytes), needed, Arrival::default());
+            inbox.push_message(&Frame::of_message(frame, &self.held_bytes), needed, span);
         };
         match receiver {
-            Receiver::Pushes(inbox) => push(inbox, &[b"invalidate"], Version::Three),
+            Receiver::Pushes(inbox) => push(inbox, Span::default(), &[b"invalidate"], Version::Three),
             Receiver::Subscriber(number) => {
                 let lists = self.lock();
                 let listener = lists.channels.get(CHANNEL).and_then(|audience| audience.listeners.get(number));
-                listener.inspect(|listener| push(&listener.inbox, &[b"message", CHANNEL], Version::Two));
+                listener.inspect(|listener| push(&listener.inbox, listener.span, &[b"message", CHANNEL], Version::Two));
             }
         }
     }

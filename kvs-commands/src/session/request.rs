@@ -142,8 +142,8 @@ impl Request {
     }
 
     /// Whether the connection may read the next request only after this one has its response. A backup, a watch and a
-    /// blocking command may last long. `HELLO`, `RESET`, tracking and subscriptions change how later commands are
-    /// answered. Later commands would also pass one that waits for other members.
+    /// blocking command may last long. `HELLO`, `RESET` and tracking change how later commands are answered.
+    /// Later commands would also pass one that waits for other members.
     #[inline]
     #[must_use]
     pub fn is_barrier(&self) -> bool {

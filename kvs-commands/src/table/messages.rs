@@ -13,7 +13,7 @@ use crate::encoding::to_outcome;
 use crate::host::Host;
 use crate::label::Label;
 use crate::row::Control::Subscribe;
-use crate::row::{Coverage, INSPECT, OPEN, PUBLISH, Pace, Row, Run, group_row, parent_row, row};
+use crate::row::{Coverage, INSPECT, OPEN, PUBLISH, Row, Run, group_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -68,7 +68,7 @@ const fn subscription(
     run: fn(&dyn Host, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    group_row(usage, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping).pace(Pace::AsksMembers)
+    group_row(usage, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping)
 }
 
 /// The row that runs for a subscriber in RESP2. Such a client can't tell other replies from messages.
@@ -138,9 +138,8 @@ fn unsubscribe(host: &dyn Host, args: Args) -> Result<Value> {
     Ok(OK)
 }
 
-/// Lets the running command wait until the leader has counted its subscriptions; `None` if it must reply at once.
+/// Lets the running command wait until its subscriptions are counted; `None` if it must reply at once.
 pub(super) fn reply_later(host: &dyn Host, reply: Value) -> Option<Later> {
-    host.channels().group()?;
     Some(Later { completion: host.defer()?, reply: to_outcome(Ok(reply), host.client().version()) })
 }
 

@@ -43,7 +43,7 @@ pub(crate) async fn count(
 }
 
 /// Confirms this member as the leader of `term`, as for a read. The position of a deposed leader could lie before a
-/// message that was acknowledged before the client subscribed.
+/// message that was acknowledged before the client unsubscribed.
 async fn confirm(node: &Node, member: u64, member_term: u64, term: u64) -> Result<(), String> {
     let began = Instant::now();
     while node.frontend.leadership.leader_term() != Some(term) {

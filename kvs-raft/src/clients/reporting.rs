@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::future::join;
 use kvs_engine::feed::{Boundary, Direction, Subject, SubscriptionChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, oneshot};
 
 use super::counting;
@@ -32,6 +32,9 @@ const RETRY: Duration = Duration::from_millis(25);
 const APPLY_CHECK: Duration = Duration::from_millis(1);
 /// A change waits this many times as long as a write, because the leader may run scripts meanwhile.
 const PATIENCE_FACTOR: u32 = 3;
+
+/// See [`SubscriptionChange::done`].
+type Done = Box<dyn FnOnce(Boundary) + Send>;
 
 /// Reports the changes. Never ends.
 pub(super) async fn run(node: &Arc<Node>, mut changes: UnboundedReceiver<SubscriptionChange>) {
@@ -55,8 +58,10 @@ struct OwnSubscribers {
     counts: BTreeMap<Subject, usize>,
     /// The subjects whose numbers are not in a report yet.
     changed: BTreeSet<Subject>,
-    /// The changes that wait for a position, oldest first. An older leader gives them `None`.
+    /// The batches of changes that wait for a position, oldest first. An older leader gives them `None`.
     waiting: Vec<oneshot::Sender<Option<EntryId>>>,
+    /// Adds a change to the last batch, until a report includes that batch.
+    open_batch: Option<UnboundedSender<Done>>,
 }
 
 /// The leader of one term.
@@ -80,13 +85,7 @@ impl Reporter<'_> {
             own.count(subject, direction);
         }
         if let Some(done) = done {
-            let (sender, position) = oneshot::channel();
-            own.waiting.push(sender);
-            let node = Arc::clone(self.node);
-            spawn(async move {
-                let boundary = timeout(PATIENCE_FACTOR * node.own.timing.outage(), reach(&node, position)).await;
-                done(boundary.unwrap_or(Boundary::Unknown));
-            });
+            own.add_to_batch(self.node, done);
         }
         self.has_changed.notify_one();
     }
@@ -148,18 +147,33 @@ impl OwnSubscribers {
         self.changed.insert(subject);
     }
 
+    /// The changes of one report share a task, because a pipeline can have thousands of them.
+    fn add_to_batch(&mut self, node: &Arc<Node>, done: Done) {
+        self.open_batch.take_if(|batch| batch.is_closed());
+        let batch = self.open_batch.get_or_insert_with(|| {
+            let (sender, position) = oneshot::channel();
+            let (batch, changes) = unbounded_channel();
+            self.waiting.push(sender);
+            spawn(finish_batch(Arc::clone(node), position, changes));
+            batch
+        });
+        // The send fails only after the member has stopped.
+        let _ = batch.send(done);
+    }
+
     /// Makes the next report have all numbers.
     fn mark_all(&mut self) {
         self.changed = self.counts.keys().cloned().collect();
     }
 
-    /// The numbers that have changed, and how many of the waiting changes they include.
+    /// The numbers that have changed, and how many of the waiting batches they include.
     fn take_report(&mut self) -> (Vec<(Subject, usize)>, usize) {
         let with_count = |subject: Subject| {
             let count = self.counts.get(&subject).copied().unwrap_or(0);
             (subject, count)
         };
         let counts = take(&mut self.changed).into_iter().map(with_count).collect();
+        self.open_batch = None;
         (counts, self.waiting.len())
     }
 
@@ -205,6 +219,20 @@ fn elected(node: &Node) -> Option<Elected> {
     let leader = metrics.current_leader?;
     let address = metrics.membership_config.membership().get_node(&leader)?.addr.clone();
     Some(Elected { term: metrics.current_term, leader, address })
+}
+
+async fn finish_batch(
+    node: Arc<Node>,
+    position: oneshot::Receiver<Option<EntryId>>,
+    mut changes: UnboundedReceiver<Done>,
+) {
+    let reached = timeout(PATIENCE_FACTOR * node.own.timing.outage(), reach(&node, position)).await;
+    let boundary = reached.unwrap_or(Boundary::Unknown);
+
+    changes.close();
+    while let Some(done) = changes.recv().await {
+        done(boundary);
+    }
 }
 
 /// Waits for the position of a change, and until this member has applied it.

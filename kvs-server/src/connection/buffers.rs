@@ -16,7 +16,7 @@ use super::client::Client;
 use super::pipeline::Pipeline;
 use super::reader::RequestReader;
 use super::writer::ResponseWriter;
-use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_BATCH_BYTES};
+use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_BATCH_BYTES, MAX_SUBSCRIBING_BYTES};
 use crate::memory::MemoryReservation;
 use crate::responses::ResponseQueue;
 
@@ -137,7 +137,25 @@ impl Buffers {
         let max_bytes = if is_full { limits.pipeline_bytes.min(FULL_POOL_BATCH_BYTES) } else { limits.pipeline_bytes };
         let must_read = (is_unauthenticated || is_full) && !self.writer.output.is_empty();
         let follows_barrier = self.writer.is_streaming() || self.pipeline.ends_with_barrier();
-        !must_read && !follows_barrier && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
+        if must_read || follows_barrier {
+            return false;
+        }
+
+        let subscribing = &self.pipeline.subscribing;
+        if subscribing.count() > 0 && !self.may_follow_subscriptions() {
+            return false;
+        }
+        self.pipeline.len() - subscribing.count() < max_requests
+            && self.pipeline.bytes() - subscribing.bytes() < max_bytes
+    }
+
+    /// Whether the next request may be decoded while commands about subscriptions are pending. The meaning of other
+    /// commands depends on whether the client is a subscriber, which is known when those commands have begun.
+    fn may_follow_subscriptions(&self) -> bool {
+        let max_bytes = if self.memory.pool().is_full() { FULL_POOL_BATCH_BYTES } else { MAX_SUBSCRIBING_BYTES };
+        !self.client.session.is_unauthenticated()
+            && self.pipeline.subscribing.bytes() < max_bytes
+            && (self.pipeline.have_all_begun() || self.reader.begins_with_subscription())
     }
 
     /// Reserves the additional memory that the input buffer needs for the next read. Returns `false` if the memory pool

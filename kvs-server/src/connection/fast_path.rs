@@ -143,7 +143,7 @@ fn begin_batch_of_sets(client: &Client, buffers: &mut Buffers, now: Instant) -> 
     let (batch, format) = {
         let (mut sets, format) = buffers.reader.leading_sets()?;
         let first = sets.next().filter(|_| admit(Shortcut::InputSets, client, buffers, now))?;
-        let room = client.limits.pipeline_requests - buffers.pipeline.len();
+        let room = client.limits.pipeline_requests - (buffers.pipeline.len() - buffers.pipeline.subscribing.count());
         (InputBatch::of(std::iter::once(first).chain(sets).take(room)), format)
     };
     let (mut begun, mut bytes) = (0, 0);

@@ -13,6 +13,7 @@ use kvs_protocol::Verb;
 use kvs_protocol::maintenance::Maintenance;
 
 use super::payload::payload_bytes;
+use super::subscribing::Subscribing;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::MAX_PAGE_WAITS;
 use crate::responses::ResponseQueue;
@@ -38,6 +39,7 @@ pub(super) struct Pipeline {
     /// The sequence number of the last request.
     last: u64,
     last_is_barrier: bool,
+    pub(super) subscribing: Subscribing,
 }
 
 impl Pipeline {
@@ -50,6 +52,7 @@ impl Pipeline {
             bytes: 0,
             last: 0,
             last_is_barrier: false,
+            subscribing: Subscribing::default(),
         }
     }
 
@@ -66,7 +69,7 @@ impl Pipeline {
         self.last_is_barrier = is_barrier;
         self.len += 1;
         self.bytes += bytes;
-        let request = PendingRequest {
+        let mut request = PendingRequest {
             number: self.last,
             count: 1,
             operation,
@@ -74,12 +77,14 @@ impl Pipeline {
             is_write,
             has_open_reply: work.request().is_some_and(Request::has_open_reply),
             has_waited_for_disk: false,
+            awaits_earlier: false,
             page_waits_left: MAX_PAGE_WAITS,
             is_confirmed: None,
             format,
             bytes,
             received,
         };
+        self.subscribing.add(&mut request, &work);
         self.waiting.push_back((request, work));
     }
 
@@ -98,6 +103,7 @@ impl Pipeline {
             is_write: true,
             has_open_reply: false,
             has_waited_for_disk: false,
+            awaits_earlier: false,
             page_waits_left: 0,
             is_confirmed: None,
             format: ResponseFormat::Resp(format),
@@ -167,6 +173,7 @@ impl Pipeline {
     pub(super) fn release(&mut self, request: &PendingRequest) {
         self.len -= request.count as usize;
         self.bytes -= request.bytes;
+        self.subscribing.release(request);
     }
 
     /// The keys of the consecutive plain gets among the waiting requests, from index `first` on. A plain get is a `get`

@@ -11,6 +11,7 @@ use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
 
+use super::subscribing;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::protocol::{NO_HTTP, Protocol, without_preamble};
 use crate::responses::pending::{ResponseFormat, Task};
@@ -138,6 +139,11 @@ impl RequestReader {
     /// Whether the input may begin with GET, SET or SETEX. Other commands are not worth parsing twice.
     pub(super) fn may_begin_with_get_or_set(&self) -> bool {
         matches!(self.frames.pending(), [b'*', _, _, _, b'$', b'3' | b'5', _, _, _, _, b't' | b'T', ..])
+    }
+
+    /// See [`subscribing::is_next`].
+    pub(super) fn begins_with_subscription(&self) -> bool {
+        subscribing::is_next(self.frames.pending())
     }
 
     /// See [`Session::leading_gets`]; `None` unless the connection uses RESP.

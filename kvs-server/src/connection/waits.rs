@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! * no wait outlasts the client's input, the client's token, or the start of a shutdown;
-//! * messages are written between replies, and never before the reply to an earlier command about subscriptions.
+//! * messages are written between replies, and never before the reply to a pending `HELLO` or `RESET`.
 
 use std::mem::MaybeUninit;
 use std::task::{Context, Poll};

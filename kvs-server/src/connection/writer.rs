@@ -99,6 +99,9 @@ impl ResponseWriter {
                     return Some(Miss { request, wait, is_yield: Wait::is_yield(outcome) });
                 }
                 pipeline.release(&request);
+                if format.is_subscription() && !reply.is_error() {
+                    self.write_confirmations(pipeline, format);
+                }
                 self.finish_resp(&request, format, times, reply, now);
                 continue;
             }
@@ -117,6 +120,17 @@ impl ResponseWriter {
             }
         }
         None
+    }
+
+    /// Writes the confirmations of a command about subscriptions, with the messages before and behind them.
+    fn write_confirmations(&mut self, pipeline: &Pipeline, format: Format) {
+        let subscriber = pipeline.responses.resp_client.get().and_then(|client| client.subscriber());
+        let Some(subscriber) = subscriber.filter(|_| !self.has_unknown_outcome) else { return };
+        let unread_bytes = self.output.unread().len();
+
+        subscriber.inbox().confirm();
+        subscriber.inbox().write(format.version(), unread_bytes, self.output.tail());
+        self.turn_bytes += self.output.unread().len() - unread_bytes;
     }
 
     /// Writes a response in JSON, and records it in the metrics. For a backup, writes the last part.

@@ -7,7 +7,7 @@ use super::write_coalescer;
 use super::writes::Writes;
 use crate::limits::{EVICTION_DEADLINE, FULL_POOL_BATCH_BYTES};
 use crate::responses::ResponseQueue;
-use crate::responses::pending::WaitingRequest;
+use crate::responses::pending::{PendingRequest, WaitingRequest};
 
 /// The maximum number of queued writes of one connection, so that a pipeline does not fill the rounds alone.
 const MAX_WRITES_OF_CONNECTION: usize = 64;
@@ -24,7 +24,7 @@ impl Admission<'_> {
     pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest) -> bool {
         let Some(request) = work.request() else { return true };
         let awaits_eviction = pending.is_write && self.store.awaits_eviction(&mut request.keys());
-        if awaits_eviction && pending.received.elapsed() < EVICTION_DEADLINE || !self.keeps_order(request) {
+        if awaits_eviction && pending.received.elapsed() < EVICTION_DEADLINE || !self.keeps_order(pending, request) {
             return false;
         }
         if !self.responses.pool().is_short() || self.responses.resp_client.get().is_none() {
@@ -44,10 +44,10 @@ impl Admission<'_> {
     /// Whether a request would pass no earlier one of its connection. On a single server, this runs the round of the
     /// queued writes, unless the request can join it.
     #[inline]
-    fn keeps_order(&self, request: &Request) -> bool {
+    fn keeps_order(&self, pending: &PendingRequest, request: &Request) -> bool {
         if self.writes.is_of_group() {
-            let bypasses_queue = request.is_slow(true) || request.asks_members();
-            return !(bypasses_queue && self.responses.has_running());
+            let takes_another_way = pending.awaits_earlier || request.is_slow(true) || request.asks_members();
+            return !(takes_another_way && self.responses.has_running());
         }
         // A request that has taken effect only changes the session, as `MULTI` does.
         if self.responses.waiting_writes() == 0 || request.has_taken_effect() {

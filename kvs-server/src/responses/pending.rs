@@ -24,6 +24,8 @@ pub(crate) struct PendingRequest {
     /// Whether the request has waited for its records to be read from the disk. It waits only once, because the records
     /// may not fit into memory together.
     pub(crate) has_waited_for_disk: bool,
+    /// Whether a member begins the request only after the earlier ones of its connection have ended.
+    pub(crate) awaits_earlier: bool,
     /// How often the request may still wait for a page of a collection.
     pub(crate) page_waits_left: u8,
     /// On a member: whether a majority has confirmed it as the leader since the request arrived; `None` if none was asked.
@@ -65,6 +67,12 @@ impl ResponseFormat {
     /// The format of an error in JSON.
     pub(crate) const fn json_error(id: Option<RequestId>) -> Self {
         Self::Json(id, Shape::Whole)
+    }
+
+    /// See [`Format::is_subscription`].
+    #[inline]
+    pub(crate) fn is_subscription(&self) -> bool {
+        matches!(self, Self::Resp(format) if format.is_subscription())
     }
 
     /// The request id that the client sent. The response must echo it.

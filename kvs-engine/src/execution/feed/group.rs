@@ -32,7 +32,7 @@ pub enum Direction {
     Unsubscribe,
 }
 
-/// The place among the messages at which a [`SubscriptionChange`] takes effect.
+/// The place among the messages from which the leader counts a [`SubscriptionChange`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Boundary {
     /// After the log entry with this index, which this member has applied.
