@@ -153,12 +153,11 @@ impl Generator {
         let mut commands = Vec::new();
         let is_watching = self.subject != Subject::Groups && self.one_in(3);
         if is_watching && self.subject == Subject::Collections {
-            commands.push(self.fill("WATCH list set"));
-            commands.push(self.fill("RPUSH_list_unique|SADD_set_unique|LLEN_list"));
+            commands.push(self.fill("WATCH any*"));
+            commands.push(self.command());
         } else if is_watching {
             commands.push(self.fill("WATCH key*"));
-            // WATCH compares values, so a write must store a new one.
-            commands.push(self.fill("SET_key_unique|SET_key_unique|GET_key|SELECT_valid|UNWATCH"));
+            commands.push(if self.one_in(4) { self.fill("SELECT_valid|UNWATCH") } else { self.command() });
         }
         commands.push(Command::of("MULTI"));
         for _ in 0..self.random.below(6) {
@@ -243,7 +242,6 @@ impl Generator {
             "key" => return word(self.pick(&KEYS)),
             "value" if self.one_in(3) => return word(self.pick(&BINARY_VALUES)),
             "value" => "integer|integer|hello|1.5",
-            "unique" => &format!("new{}", self.unique()),
             "later" => &self.unique().to_string(),
             "pattern" => {
                 return word(self.pick(&["*", "a*", "?", "*b", "[a-b]*", "[^a]*", "*\\*", "user:?"]).as_bytes());

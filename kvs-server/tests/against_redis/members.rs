@@ -274,7 +274,7 @@ impl Run {
         self.compare_with_id(admin, line, ids);
     }
 
-    /// The server's `WATCH` compares values, so each write stores a new one.
+    /// After a failover, `WATCH` compares values, so each write stores a new one.
     fn watch(&mut self) {
         let [watcher, writer] = self.two_clients();
         let access = |run: &mut Self| {

@@ -107,6 +107,10 @@ impl Mirror {
 
     /// `kind` is an index of `PREFIXES`.
     pub(super) fn subscribe(&mut self, kind: usize, names: &[&[u8]]) {
+        // After a confirmation, the member has applied all earlier messages, so the subscription gets none of them.
+        for command in ["SUBSCRIBE", "UNSUBSCRIBE"] {
+            self.compare_confirmations(command, &[b"unused"], 1);
+        }
         self.subscriptions[kind].extend(names.iter().map(|name| name.to_vec()));
         self.compare_confirmations(&format!("{}SUBSCRIBE", PREFIXES[kind]), names, names.len());
     }

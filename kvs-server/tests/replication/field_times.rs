@@ -92,6 +92,8 @@ fn idle_fields_expire_with_their_notifications_and_are_counted() {
         let mut subscriber = Client::connect(members.addrs[number]);
         let mut client = Client::connect(members.addrs[number]);
         client.run("HSET cart tea 1 rice 2");
+        // This waits until the member has applied the write, whose notification the subscriber would otherwise get.
+        subscriber.run("DBSIZE");
         subscriber.run("SUBSCRIBE __keyspace@0__:cart");
         for (field, events) in [("tea", &["hexpire", "hexpired"][..]), ("rice", &["hexpire", "hexpired", "del"])] {
             assert_eq!(client.run(&format!("HPEXPIRE cart 50 FIELDS 1 {field}")), Reply::Array(vec![Reply::Number(1)]));

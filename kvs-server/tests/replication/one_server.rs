@@ -2,6 +2,8 @@
 //! and one list of connections. `costs.rs` counts what reads and `WATCH` add to the log.
 
 mod connections;
+mod pipelined_subscriptions;
 mod reads;
 mod subscribers;
+mod transactions;
 mod turns;

@@ -149,6 +149,8 @@ fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
     for line in ["GET a", "SET a 1", "LLEN a", "BLPOP a 0", "WATCH a", "SPUBLISH a m", "SSUBSCRIBE a", script] {
         assert_eq!(error(&client.run(line)), Some(moved.as_str()), "{line}");
     }
+    // The refused `WATCH` would abort the next transaction.
+    client.run("UNWATCH");
     // Shard 0 owns the slots of both `b` and `f`.
     for line in ["MSET b 1 f 2", "RENAME b f", "SORT b BY f*"] {
         assert!(is_error(&client.run(line), "CROSSSLOT "), "{line}");

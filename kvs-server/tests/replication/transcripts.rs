@@ -49,11 +49,21 @@ fn next_line(client: &mut Client) -> String {
     client.frame().map_or_else(|| "(closed)".to_owned(), |frame| line_of(&frame))
 }
 
+/// Waits until each member has applied the earlier messages, so that a new subscription gets none of them.
+fn catch_up(cleaners: &mut [Client; MEMBERS]) {
+    for cleaner in cleaners {
+        cleaner.run("DBSIZE");
+    }
+}
+
 /// Runs a section. The error is its first difference.
-fn replay(section: &Section, clients: &mut [Client; 2]) -> Result<(), String> {
+fn replay(section: &Section, clients: &mut [Client; 2], cleaners: &mut [Client; MEMBERS]) -> Result<(), String> {
     let mut last_command = (0, "");
     for line in section.text.lines() {
         if let Some((index, command)) = command_of(line) {
+            if command.contains("SUBSCRIBE") && !command.contains("UNSUBSCRIBE") {
+                catch_up(cleaners);
+            }
             clients[index].send(format!("{command}\r\n"));
             last_command = (index, command);
         } else if is_reply(line) && line != "(blocks)" {
@@ -125,7 +135,7 @@ fn differences(sections: &[&Section], roles: [usize; 2]) -> Vec<String> {
         eprintln!("{}", section.name);
         prepare(section, &mut cleaners);
         let mut clients = roles.map(|role| Client::connect(members.addrs[numbers[role]]));
-        let mut result = replay(section, &mut clients);
+        let mut result = replay(section, &mut clients, &mut cleaners);
         if section.text.contains("SUBSCRIBE") {
             result = result.and_then(|()| clients.iter_mut().try_for_each(|it| expect_end(it, &mut cleaners[0])));
         }
