@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 
 use kvs_objects::{Cause, InvalidLocation, ServiceError};
-use kvs_protocol::termination::Refusal;
-use kvs_protocol::{ErrorCode, WireError};
+use kvs_protocol::refusal::Refusal;
+use kvs_protocol::{ErrorCode, WireError, termination};
 use serde_json::{Value, json};
 
 use crate::cluster::ClusterError;
@@ -98,7 +98,7 @@ pub(crate) enum Error {
 
     /// An archive can't restore the state that was asked for.
     #[error("{1}")]
-    NotRestorable(Refusal, String),
+    NotRestorable(termination::Refusal, String),
 
     /// A Redis server is still loading its data, or runs a long script.
     #[error("{0}")]
@@ -222,11 +222,11 @@ pub(crate) fn is_about_data(code: ErrorCode) -> bool {
 /// about the client's flags.
 fn advice_of(error: &WireError) -> &'static str {
     match error.code {
-        ErrorCode::Forbidden if error.message.contains("limited to the databases") => {
+        ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
+        ErrorCode::Forbidden if Refusal::Database.is_quoted_in(&error.message) => {
             "; --db selects a database, and a backup needs all of them"
         }
-        ErrorCode::Forbidden if error.message.contains("may not flush") => "",
-        ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
+        ErrorCode::Forbidden if Refusal::Flush.is_quoted_in(&error.message) => "",
         ErrorCode::Forbidden => "; use a token or a certificate with a higher role",
         ErrorCode::ShuttingDown => "; try again when it is back",
         _ => "",

@@ -9,7 +9,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_protocol::shards::{Map, NEEDS_SHARD, Shard, Status};
+use kvs_protocol::refusal::Refusal;
+use kvs_protocol::shards::{Map, Shard, Status};
 use kvs_protocol::{Answer, BackupEnd, BackupPart, Response};
 use serde_json::{Value, json};
 
@@ -159,7 +160,9 @@ fn fake_shard(number: u32, first: Option<SocketAddr>, has_moved: Arc<AtomicBool>
         let json = match () {
             () if request.get("ping").is_some() => json!({"ok": "pong"}),
             () if !is_backup => json!({"ok": {"shards": status}}),
-            () if request["shard"].is_null() => json!({"error": {"code": "invalid_request", "message": NEEDS_SHARD}}),
+            () if request["shard"].is_null() => {
+                json!({"error": {"code": "invalid_request", "message": Refusal::NeedsShard.opening()}})
+            }
             () => {
                 let mut lines = Vec::new();
                 for part in

@@ -41,3 +41,22 @@ fn code_of(error: &Error) -> ErrorCode {
         | Error::Sled(_) => ErrorCode::Internal,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::WRONG_TYPE;
+    use kvs_protocol::refusal::Refusal;
+
+    use super::*;
+
+    /// The engine does not depend on the protocol, so it writes these messages itself.
+    #[test]
+    fn the_refusals_of_the_engine_are_recognized() {
+        let too_large = |what| Error::TooLarge { what, bytes: 3, limit_bytes: 2 };
+        let refusal_of = |error| Refusal::of(&wire_error(&error).message);
+        assert_eq!(refusal_of(WRONG_TYPE), Some(Refusal::WrongType));
+        assert_eq!(refusal_of(too_large("batch")), Some(Refusal::TooManyChanges));
+        assert_eq!(refusal_of(too_large("value")), None);
+        assert_eq!(Error::TooManyFiles.to_string(), Refusal::TooManyFiles.opening());
+    }
+}

@@ -1,6 +1,7 @@
 //! Defines `Scope`, which limits a token beyond its role. The same type says what a request needs.
 
 use kvs_engine::database::DATABASES;
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 
 /// The bit above those of the databases.
@@ -45,11 +46,11 @@ impl Scope {
     pub fn check(self, needed: Self) -> Result<(), WireError> {
         let message = match needed.0 & !self.0 {
             0 => return Ok(()),
-            FLUSH => "this token may not flush; remove single keys, or use another token".to_owned(),
+            FLUSH => Refusal::Flush.opening().to_owned(),
             _ => {
                 let own = (0..DATABASES).filter(|number| self.covers(Self::database(*number)));
                 let own = own.map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
-                format!("this token is limited to the databases [{own}]; select one of them, or use another token")
+                Refusal::Database.message(format_args!("[{own}]; select one of them, or use another token"))
             }
         };
         Err(WireError::new(ErrorCode::Forbidden, message))

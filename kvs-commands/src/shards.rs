@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_protocol::ErrorCode;
-use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MoveStep, Moved, SLOTS, Slots, Status, slot_of};
+use kvs_protocol::refusal::{Refusal, cluster_down};
+use kvs_protocol::shards::{MoveStep, Moved, SLOTS, Slots, Status, slot_of};
 
 use crate::value::{Failure, Result};
 
@@ -88,7 +89,7 @@ impl Shards {
         if slots.next().is_none_or(|first| slots.all(|slot| slot == first)) {
             return Ok(());
         }
-        self.refuse(command, || format!("{CROSS_SLOT}Keys in request don't hash to the same slot"))
+        self.refuse(command, || Refusal::CrossSlot.opening().to_owned())
     }
 
     /// Like [`check`](Self::check), for a script that accesses a slot in which it has declared no key.
@@ -107,7 +108,7 @@ impl Shards {
         }
         let text = match status.map.as_ref().and_then(|map| map.owner(slot)).filter(|it| it.number != status.number) {
             Some(owner) => Moved::to(slot, owner).to_string(),
-            None => format!("{CLUSTER_DOWN}Hash slot not served"),
+            None => cluster_down::NO_OWNER.to_owned(),
         };
         Err(Failure { code: ErrorCode::WrongValue, text })
     }
@@ -115,7 +116,7 @@ impl Shards {
     /// Redirects a command of a transaction when it is queued. Some clients would repeat only a redirected `EXEC`.
     pub(crate) fn check_queued(&self, key: Option<&[u8]>) -> Result<()> {
         match key.map(|key| self.check_owner(key)) {
-            Some(Err(failure)) if Moved::parse(&failure.text).is_some() => Err(failure),
+            Some(Err(failure)) if Refusal::of(&failure.text) == Some(Refusal::Moved) => Err(failure),
             _ => Ok(()),
         }
     }

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use kvs_engine::Error;
 use kvs_engine::lanes::OVERTAKEN;
-use kvs_protocol::hand_over::READ_ONLY;
-use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, Moved};
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
 
@@ -166,7 +165,8 @@ impl Failure {
     /// Whether the error reports a limit that Redis does not have. Libraries don't expect such an error in the middle of
     /// a transaction or a script, so it undoes the whole request.
     pub(crate) fn is_own_limit(&self) -> bool {
-        matches!(self.code, ErrorCode::TooLarge | ErrorCode::NotSupported) && !self.text.contains("proto-max-bulk-len")
+        matches!(self.code, ErrorCode::TooLarge | ErrorCode::NotSupported)
+            && !Refusal::StringTooLong.is_quoted_in(&self.text)
     }
 
     /// Adds that the error has undone a request.
@@ -198,16 +198,20 @@ impl Failure {
 
 impl From<WireError> for Failure {
     fn from(WireError { code, message }: WireError) -> Self {
+        let refusal = Refusal::of(&message);
+        let has_redis_word = matches!(
+            refusal,
+            Some(Refusal::Moved | Refusal::ClusterDown | Refusal::CrossSlot | Refusal::ReadOnly | Refusal::WrongType)
+        );
+
         let text = match code {
             // The messages of these two errors name the verbs of JSON.
             ErrorCode::Unauthenticated => "NOAUTH Authentication required.".to_owned(),
-            ErrorCode::Forbidden if !message.starts_with("the role") => format!("NOPERM {message}"),
+            ErrorCode::Forbidden if refusal != Some(Refusal::Role) => format!("NOPERM {message}"),
             ErrorCode::Forbidden => {
                 "NOPERM the role `read` does not permit this command; use a token with the role `write`".to_owned()
             }
-            ErrorCode::WrongValue if message.starts_with("WRONGTYPE ") => message,
-            _ if Moved::parse(&message).is_some() => message,
-            _ if [CLUSTER_DOWN, CROSS_SLOT, READ_ONLY].iter().any(|word| message.starts_with(word)) => message,
+            _ if has_redis_word => message,
             ErrorCode::Busy => format!("BUSY {message}"),
             ErrorCode::NoSpace | ErrorCode::Poisoned => format!("MISCONF {message}"),
             // Redis clients retry after this error.
@@ -237,5 +241,16 @@ impl From<Error> for Failure {
         };
         let failure = Self::from(wire_error(&error));
         Self { text: failure.text + advice, ..failure }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overtaken_request_gets_no_error_after_which_libraries_repeat_a_pipeline() {
+        assert!(Failure::from(OVERTAKEN).text.starts_with("ERR the leader was lost"));
+        assert_eq!(wire_error(&OVERTAKEN).code, ErrorCode::NoLeader);
     }
 }

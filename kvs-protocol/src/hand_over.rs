@@ -5,8 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The start of the error with which a sealed store refuses its keys.
-pub const READ_ONLY: &str = "READONLY ";
 /// A standby whose last entry is older is late, in milliseconds. An idle archive advances once a minute.
 pub const MAX_STANDBY_LAG_MS: u64 = 120_000;
 /// The maximum length of a [`Successor`], in bytes.

@@ -44,6 +44,8 @@ pub mod metric;
 pub mod name_service;
 pub mod names;
 mod pattern;
+#[doc(hidden)]
+pub mod refusal;
 mod request;
 pub mod resp;
 mod response;

@@ -25,7 +25,7 @@ pub use page::{Entry, Page};
 
 use crate::error_code::ErrorCode;
 use crate::id::{RequestId, write_id};
-use crate::shards::{CLUSTER_DOWN, Moved};
+use crate::refusal::Refusal;
 use crate::text::{self, Base64, write_serialized};
 
 /// The response to a request.
@@ -146,10 +146,10 @@ struct SentError<'a> {
 
 impl<'a> SentError<'a> {
     fn of(WireError { code, message }: &'a WireError) -> Self {
-        let code = match code {
-            ErrorCode::WrongValue if Moved::parse(message).is_some() => "moved",
-            ErrorCode::WrongValue if message.starts_with(CLUSTER_DOWN) => ErrorCode::NoLeader.as_str(),
-            code => code.as_str(),
+        let code = match (code, Refusal::of(message)) {
+            (ErrorCode::WrongValue, Some(Refusal::Moved)) => "moved",
+            (ErrorCode::WrongValue, Some(Refusal::ClusterDown)) => ErrorCode::NoLeader.as_str(),
+            _ => code.as_str(),
         };
         Self { code, message }
     }

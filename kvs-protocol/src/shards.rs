@@ -20,16 +20,6 @@ pub use slots::Slots;
 /// The highest number of shards of a store.
 pub const MAX_SHARDS: u32 = 32;
 
-/// The start of the error for a key of another shard. [`Moved`] has the whole error.
-pub const MOVED: &str = "MOVED ";
-/// The start of the error for a key whose slot has no owner that serves it.
-pub const CLUSTER_DOWN: &str = "CLUSTERDOWN ";
-/// The start of the error for a request whose keys are in several slots.
-pub const CROSS_SLOT: &str = "CROSSSLOT ";
-/// The error for a JSON request about all keys that names no shard.
-pub const NEEDS_SHARD: &str = "this store has several shards, and the request would cover only one of them; upgrade \
-                               kvs-client, or send the request to each shard, with its number in the field `shard`";
-
 /// What a server reports about shards, in `/status` and in `info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

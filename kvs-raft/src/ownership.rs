@@ -16,7 +16,8 @@ use std::sync::{Arc, Mutex, Weak};
 use arc_swap::ArcSwapOption;
 use kvs_engine::feed::Event;
 use kvs_engine::{Change, KvStore, Outcome, Result};
-use kvs_protocol::hand_over::{READ_ONLY, Successor};
+use kvs_protocol::hand_over::Successor;
+use kvs_protocol::refusal::{Refusal, cluster_down};
 use kvs_protocol::shards::{Shard, Slots, Status};
 use openraft::Instant as _;
 use tokio::sync::{Notify, watch};
@@ -149,7 +150,8 @@ impl Ownership {
     /// Takes note of the seal in the applied position.
     pub(crate) fn set_seal(&self, to: Option<Successor>) {
         if to != self.sealed_for() {
-            let refusal = |to| intern(format!("{READ_ONLY}this store was handed over to {to}; connect to that store"));
+            let detail = |to| format!("this store was handed over to {to}; connect to that store");
+            let refusal = |to| intern(Refusal::ReadOnly.message(detail(to)));
             self.seal.store(to.map(|to| Arc::new((to, refusal(to)))));
         }
     }
@@ -173,11 +175,11 @@ impl Ownership {
             return Fence::Closed(seal.1);
         }
         match self.applied() {
-            Some(applied) if applied.record.number != self.number => Fence::Closed(fence::OTHER_NUMBER),
-            Some(applied) if !applied.is_confirmed => Fence::Closed(fence::UNCONFIRMED),
+            Some(applied) if applied.record.number != self.number => Fence::Closed(cluster_down::OTHER_NUMBER),
+            Some(applied) if !applied.is_confirmed => Fence::Closed(cluster_down::UNCONFIRMED),
             Some(applied) => Fence::Slots(applied),
             None if self.number > 0 || self.wants_several() && self.notes.locked().must_wait_for_record() => {
-                Fence::Closed(fence::NO_RECORD)
+                Fence::Closed(cluster_down::NO_RECORD)
             }
             None => Fence::Open,
         }
@@ -205,8 +207,8 @@ impl Ownership {
         let (applied, wanted) = (self.applied(), self.wanted().filter(|_| self.number == 0));
         let record = applied.as_ref().map(|applied| &applied.record);
         let closure = match &applied {
-            Some(applied) if applied.record.number != self.number => Some(fence::OTHER_NUMBER),
-            Some(applied) if !applied.is_confirmed => Some(fence::UNCONFIRMED),
+            Some(applied) if applied.record.number != self.number => Some(cluster_down::OTHER_NUMBER),
+            Some(applied) if !applied.is_confirmed => Some(cluster_down::UNCONFIRMED),
             _ => None,
         };
         // The map of a restored shard has the addresses of the store that the backup came from.
@@ -223,7 +225,7 @@ impl Ownership {
             slots,
             step: record.and_then(|record| record.step.as_ref()).map(record::Step::outline),
             copied_records: notes.copied_records,
-            problem: problem.or_else(|| closure.map(|it| it.split_once(' ').map_or(it, |(_, text)| text).to_owned())),
+            problem: problem.or_else(|| Refusal::ClusterDown.detail(closure?).map(str::to_owned)),
             map,
             ..Status::default()
         }

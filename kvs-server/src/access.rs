@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use kvs_commands::Scope;
 use kvs_protocol::names::Role;
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, Token, WireError};
 use tokio::runtime::Handle;
 
@@ -160,9 +161,8 @@ impl Session {
         match (self.grant(), needed) {
             (None, None) => Ok(()),
             (Some(Grant { role, .. }), Some(needed)) if role != needed && role != Role::Write => {
-                let message =
-                    format!("the role `{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
-                Err(WireError::new(ErrorCode::Forbidden, message))
+                let detail = format!("`{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
+                Err(WireError::new(ErrorCode::Forbidden, Refusal::Role.message(detail)))
             }
             (Some(Grant { scope: Scope::ALL, .. }), _) => Ok(()),
             (Some(Grant { scope, .. }), _) => scope.check(needed_scope()),

@@ -24,6 +24,7 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::shards::Moved;
 use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, Verb, WireError};
 use tokio::time::{sleep, timeout};
@@ -431,7 +432,7 @@ impl Session {
 
 /// Replaces the message with which a server without databases refuses a request for one.
 fn explained(error: WireError) -> WireError {
-    match error.code == ErrorCode::InvalidRequest && error.message == "unknown field `db`" {
+    match error.code == ErrorCode::InvalidRequest && error.message == Refusal::NoDatabases.opening() {
         true => WireError::new(error.code, "this server has only database 0; upgrade it to use other databases"),
         false => error,
     }

@@ -18,7 +18,7 @@ pub(super) mod stream;
 use kvs_objects::Location;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::backup_record::BackupReport;
-use kvs_protocol::shards::NEEDS_SHARD;
+use kvs_protocol::refusal::Refusal;
 use serde_json::json;
 
 use crate::arguments::BackupFlags;
@@ -113,7 +113,9 @@ async fn download_with_retries(session: &mut Session, location: &Location) -> Re
 /// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
 async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
     match download_one(session, location).await {
-        Err(Error::Refused { error, .. }) if error.message == NEEDS_SHARD => shards::download(session, location).await,
+        Err(Error::Refused { error, .. }) if Refusal::of(&error.message) == Some(Refusal::NeedsShard) => {
+            shards::download(session, location).await
+        }
         report => report,
     }
 }

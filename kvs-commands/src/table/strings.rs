@@ -2,6 +2,7 @@
 
 use kvs_engine::{Action, Held, Kind};
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
+use kvs_protocol::refusal::Refusal;
 
 use super::range::{REDIS_MAX_STRING_BYTES, clamped};
 use super::set_options::{Condition, SetOptions, time_option};
@@ -248,7 +249,7 @@ fn setrange(draft: &mut Draft, mut args: Args) -> Result<Value> {
     }
     let end = offset.saturating_add(part.len());
     if end > REDIS_MAX_STRING_BYTES {
-        return Err(Failure::too_large("string exceeds maximum allowed size (proto-max-bulk-len)"));
+        return Err(Failure::too_large(Refusal::StringTooLong.opening()));
     }
     let mut held = draft.padded_string(&key, end)?;
     held.value[offset..end].copy_from_slice(part);

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::MOVED;
 use super::map::Shard;
+use crate::refusal::Refusal;
 
 /// A redirection. Its text is that of Redis Cluster, such as `MOVED 12182 orders-s1:4000`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl Moved {
     /// Reads the text of an error; `None` if it is another error.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (slot, address) = text.strip_prefix(MOVED)?.split_once(' ')?;
+        let (slot, address) = Refusal::Moved.detail(text)?.split_once(' ')?;
         Some(Self { slot: slot.parse().ok()?, address: address.to_owned() })
     }
 
@@ -37,7 +37,7 @@ impl Moved {
 
 impl fmt::Display for Moved {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{MOVED}{} {}", self.slot, self.address)
+        write!(formatter, "{}{} {}", Refusal::Moved.opening(), self.slot, self.address)
     }
 }
 

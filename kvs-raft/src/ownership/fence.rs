@@ -4,19 +4,14 @@ use std::sync::Arc;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::{Admission, Error, Kind, Result};
+use kvs_protocol::refusal::{Refusal, cluster_down};
 use kvs_protocol::shards::{Moved, slot_of};
 
 use super::record::{Applied, Record, Step};
 use crate::base::intern::intern;
 
-pub(super) const NO_RECORD: &str = "CLUSTERDOWN this shard has no slots until shard 0 has reached all shards";
-pub(super) const UNCONFIRMED: &str =
-    "CLUSTERDOWN this shard was restored or recovered, and serves nothing until shard 0 has reached all shards";
-pub(super) const OTHER_NUMBER: &str = "CLUSTERDOWN the data of this server belongs to another shard than shards.number";
-const NO_OWNER: &str = "CLUSTERDOWN Hash slot not served";
-const ACROSS_MOVE: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 /// The refusal of a slot that the source may have released, and that this shard has not accepted yet.
-pub(super) const ARRIVING: Error = Error::WrongValue { reason: "CLUSTERDOWN the slot is being handed over; try again" };
+pub(super) const ARRIVING: Error = Error::WrongValue { reason: cluster_down::ARRIVING };
 
 /// The keys that a member may serve at one moment.
 pub(crate) enum Fence {
@@ -67,7 +62,7 @@ impl Fence {
         let has = |moves| request.keys().any(|(key, _)| plan.slots.contains(slot_of_stored(key)) == moves);
         let stores_collection = request.keys().any(|(_, kind)| kind.is_some_and(|kind| kind != Kind::String));
         if stores_collection && has(true) && has(false) {
-            Err(Error::WrongValue { reason: ACROSS_MOVE })
+            Err(Error::WrongValue { reason: Refusal::CrossSlot.opening() })
         } else {
             Ok(())
         }
@@ -89,5 +84,5 @@ fn refusal(record: &Record, slot: u16) -> Error {
     }
     let owner = record.map.owner(slot).filter(|owner| owner.number != record.number);
     let moved = owner.map(|owner| intern(Moved::to(slot, owner).to_string()));
-    Error::WrongValue { reason: moved.unwrap_or(NO_OWNER) }
+    Error::WrongValue { reason: moved.unwrap_or(cluster_down::NO_OWNER) }
 }

@@ -2,6 +2,7 @@
 //! that forwarded the operation.
 
 use kvs_engine::{Error, Outcome, Result, text};
+use kvs_protocol::refusal::Refusal;
 use serde::{Deserialize, Serialize};
 
 use crate::base::intern::intern;
@@ -68,7 +69,7 @@ impl From<WireResult> for Result<Outcome> {
             WireResult::NoLeader => Err(Error::NoLeader),
             WireResult::OutcomeUnknown => Err(Error::OutcomeUnknown),
             // A variant of its own would be unknown to older members.
-            WireResult::Failed(cause) if cause == Error::TooManyFiles.to_string() => Err(Error::TooManyFiles),
+            WireResult::Failed(cause) if Refusal::of(&cause) == Some(Refusal::TooManyFiles) => Err(Error::TooManyFiles),
             WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
         }
     }

@@ -4,7 +4,7 @@
 //! client without support for shards never takes one shard for the whole store.
 
 use kvs_commands::{Request, Shards};
-use kvs_protocol::shards::NEEDS_SHARD;
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 
 use crate::responses::pending::Task;
@@ -15,7 +15,9 @@ use crate::responses::pending::Task;
 pub(super) fn check(task: &Task, named: Option<u32>, shards: Option<&Shards>) -> Result<(), WireError> {
     let covers_shard = || !matches!(task, Task::Run(Request::Verb(verb, _)) if !verb.covers_shard());
     let message = match named {
-        None if shards.is_some_and(|shards| covers_shard() && shards.is_split()) => NEEDS_SHARD.to_owned(),
+        None if shards.is_some_and(|shards| covers_shard() && shards.is_split()) => {
+            Refusal::NeedsShard.opening().to_owned()
+        }
         None => return Ok(()),
         Some(named) => match shards.map_or(0, |shards| shards.status().number) {
             own if own == named => return Ok(()),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kvs_protocol::ConnectOptions;
+use kvs_protocol::refusal::Refusal;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf,
 };
@@ -226,7 +227,9 @@ impl RedisConnection {
         match text.split(' ').next().unwrap_or_default() {
             "NOAUTH" => Error::Security(format!("{refusal}; give its password with --redis-password-file FILE")),
             // The limits of a store's token.
-            "NOPERM" if text.contains("this token") => Error::Security(refusal),
+            "NOPERM" if Refusal::Flush.is_quoted_in(text) || Refusal::Database.is_quoted_in(text) => {
+                Error::Security(refusal)
+            }
             "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),
             "LOADING" | "BUSY" => Error::Loading(refusal),
             "READONLY" => Error::Data(format!("{refusal}; use the address of the primary")),

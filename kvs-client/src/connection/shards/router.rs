@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 use futures::future::join_all;
-use kvs_protocol::shards::{Map, Moved, NEEDS_SHARD, Shard, Slots, Status, slot_of};
+use kvs_protocol::refusal::Refusal;
+use kvs_protocol::shards::{Map, Moved, Shard, Slots, Status, slot_of};
 use kvs_protocol::{Answer, Change, Request, Verb};
 
 use super::map::{session_of, status, status_of};
@@ -40,7 +41,7 @@ pub(crate) struct Layout {
 
 /// Whether a server has refused a request about all keys, because its store has several shards.
 pub(crate) fn needs_shard(error: &Error) -> bool {
-    matches!(error, Error::Refused { error, .. } if error.message == NEEDS_SHARD)
+    matches!(error, Error::Refused { error, .. } if Refusal::of(&error.message) == Some(Refusal::NeedsShard))
 }
 
 impl Deref for Router {

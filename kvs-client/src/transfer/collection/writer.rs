@@ -11,6 +11,7 @@ use std::sync::LazyLock;
 
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::MAX_TIME_MS;
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::shards::{SLOTS, slot_of};
 
 use super::endpoint::{Command, Endpoint, command, for_each_key, transact};
@@ -36,8 +37,6 @@ const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
 /// The errors that a repeated transaction causes: the stream has the entry or the group already, or the staging key was
 /// renamed.
 const REPETITIONS: [&str; 3] = ["ERR The ID specified in XADD is equal or smaller", "BUSYGROUP", "ERR no such key"];
-/// A store's error contains this if a transaction rewrites too many pages.
-const TOO_MANY_CHANGES: &str = "batch of ";
 
 /// Stores collections.
 pub(crate) struct Writer {
@@ -200,7 +199,7 @@ impl Writer {
             commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
             commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
             let replies = match run(endpoint, database, commands).await {
-                Err(Error::Data(text)) if text.contains(TOO_MANY_CHANGES) && piece.len() > 1 => {
+                Err(Error::Data(text)) if Refusal::TooManyChanges.is_quoted_in(&text) && piece.len() > 1 => {
                     self.piece_bytes /= 2;
                     waiting = pieces(part, &elements[length - part.before..], self.piece_bytes).into_iter();
                     continue;

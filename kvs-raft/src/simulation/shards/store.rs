@@ -8,7 +8,8 @@ use futures::future::join_all;
 use kvs_engine::database::is_internal;
 use kvs_engine::moving::is_mark;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Outcome, Result, Scan, Work};
-use kvs_protocol::shards::{CLUSTER_DOWN, Moved, Shard, Status};
+use kvs_protocol::refusal::Refusal;
+use kvs_protocol::shards::{Moved, Shard, Status};
 use openraft::Instant as _;
 use tempfile::TempDir;
 
@@ -113,7 +114,7 @@ impl Store {
                     shard = reason.rsplit(['-', ':']).nth(1).unwrap().parse().unwrap();
                     continue;
                 }
-                Some(Err(Error::WrongValue { reason })) if reason.starts_with(CLUSTER_DOWN) => {}
+                Some(Err(Error::WrongValue { reason })) if Refusal::of(reason) == Some(Refusal::ClusterDown) => {}
                 other => result = other,
             }
             break;
