@@ -526,11 +526,20 @@ fn an_archive_of_version_1_is_restored() {
     assert_eq!(scene.restored("latest"), [r#"{"key":"after","value":"the-flush"}"#]);
 }
 
-/// The store east/orders was flushed, restored in place to the time before that, and then handed over to west/orders.
 #[test]
 fn an_archive_with_a_restore_and_a_hand_over_by_0_6_0_is_restored() {
+    assert_released_archive_is_restored("release-491ec855");
+}
+
+#[test]
+fn an_archive_with_a_restore_and_a_hand_over_by_0_7_0_is_restored() {
+    assert_released_archive_is_restored("release-056f5680");
+}
+
+/// The store east/orders was flushed, restored in place to the time before that, and then handed over to west/orders.
+fn assert_released_archive_is_restored(name: &str) {
     let scene = Scene::new(None);
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/release-491ec855");
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name);
     std::os::unix::fs::symlink(&fixture, scene.path("target")).unwrap();
     for (point, store) in [("before-flush", "east/orders"), ("latest", "west/orders")] {
         let expected = fs::read_to_string(fixture.join(format!("{point}.jsonl"))).unwrap();

@@ -33,6 +33,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("release-1a017e27", 9),
     ("release-491ec855", 9),
     ("format-10", 10),
+    ("release-056f5680", 10),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
