@@ -227,7 +227,16 @@ impl PendingBatch {
 
     /// Whether one request or its expected result would fill a round.
     pub(crate) fn has_large_request(&self) -> bool {
-        self.waiters.iter().any(|(_, waiter)| waiter.completion.expected_bytes() > MAX_BYTES)
+        self.large_bytes() > 0
+    }
+
+    /// The size of such requests, with their expected results.
+    pub(super) fn large_bytes(&self) -> usize {
+        self.waiters
+            .iter()
+            .map(|(_, waiter)| waiter.completion.expected_bytes())
+            .filter(|bytes| *bytes > MAX_BYTES)
+            .sum()
     }
 
     pub(crate) fn last_lane(&self) -> Option<LaneId> {

@@ -143,9 +143,10 @@ impl Queue {
         }
     }
 
-    /// Starts the timeout of a batch that the caller is about to propose or forward, in `bytes` bytes.
+    /// Starts the timeout of a batch that the caller is about to propose or forward, in `bytes` bytes. A large result
+    /// needs as much time as a large request.
     pub(crate) fn mark_sent(&self, batch: PendingBatch, bytes: usize) -> SentBatch {
-        let timed_from = Instant::now() + allowance(bytes);
+        let timed_from = Instant::now() + allowance(bytes.max(batch.large_bytes()));
         let sent = SentBatch::new(batch);
         self.state.locked().sent.push_back((timed_from, sent.clone()));
         sent
@@ -217,5 +218,31 @@ impl Queue {
         batch.fail(&Error::Closed);
         confirmations.into_iter().for_each(|report| report(None));
         self.batch_arrived.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::Operation;
+
+    use super::*;
+    use crate::base::platform::simulate;
+    use crate::base::tasks::sleep;
+
+    #[test]
+    fn a_read_with_a_large_result_gets_more_time() {
+        simulate(0, async {
+            let queue = Queue::default();
+            let mut sent = Vec::new();
+            for result_bytes in [100, 40 << 20] {
+                let get = Work::Operation(Operation::Get { key: b"k".into() });
+                queue.push(get, Origin::Local, Completion::call(drop).expecting(result_bytes));
+                sent.push(queue.mark_sent(queue.next_batch().await.unwrap(), 20));
+            }
+
+            sleep(Duration::from_secs(6)).await;
+            queue.fail_timed_out(Duration::from_secs(5));
+            assert_eq!(sent.iter().map(SentBatch::is_pending).collect::<Vec<_>>(), [false, true]);
+        });
     }
 }
