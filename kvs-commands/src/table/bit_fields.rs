@@ -1,5 +1,7 @@
 //! Implements `BITFIELD`, which treats ranges of bits in a string as whole numbers.
 
+use kvs_engine::Held;
+
 use super::range::{bit_at, bit_offset, set_bit};
 use crate::args::{Args, ONE_KEY, integer};
 use crate::draft::Draft;
@@ -45,10 +47,23 @@ fn bitfield(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if is_read_only && written_bytes.is_some() {
         return Err(Failure::invalid("BITFIELD_RO only supports the GET subcommand"));
     }
-    let mut held = draft.padded_string(&key, written_bytes.unwrap_or(0))?;
-    let replies = steps.into_iter().map(|(field, action, overflow)| field.apply(&mut held.value, action, overflow));
-    let replies = replies.map(|number| number.map_or(Value::Nil, Value::count)).collect();
-    if written_bytes.is_some() {
+
+    let mut held = draft.string(&key)?.unwrap_or_else(|| Held::new(Vec::new(), None));
+    let mut is_changed = false;
+    if let Some(bytes) = written_bytes.filter(|bytes| *bytes > held.value.len()) {
+        held = draft.padded_string(&key, bytes)?;
+        is_changed = true;
+    }
+
+    let mut replies = Vec::new();
+    for (field, action, overflow) in steps {
+        let before = field.apply(&mut held.value, Action::Get, overflow);
+        replies.push(field.apply(&mut held.value, action, overflow).map_or(Value::Nil, Value::count));
+        is_changed |= field.apply(&mut held.value, Action::Get, overflow) != before;
+    }
+
+    // As in Redis, a command that changes no bit aborts no transaction.
+    if is_changed {
         draft.put(&key, held)?;
     }
     Ok(Value::Array(replies))

@@ -38,6 +38,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     ("SET k v", &["MULTI", "SET k w", "DISCARD"]),
     // The second command exceeds the limit of a value, which undoes the first one.
     ("SET k v", &["MULTI", "SET k w", "SETRANGE a 500000000 x", "EXEC"]),
+    ("SET k v", &["SETBIT k 0 0", "BITFIELD k SET u1 0 0"]),
     ("SADD k a", &["SADD k a", "SREM k b"]),
     ("ZADD k 1 a", &["ZADD k 1 a", "ZREM k b"]),
 ];
