@@ -16,6 +16,7 @@ mod pacing;
 mod pipeline;
 mod rounds;
 mod scenarios;
+mod seeds;
 pub(crate) mod sender;
 mod servers;
 mod shards;
@@ -24,7 +25,7 @@ mod subscribers;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
@@ -38,6 +39,7 @@ use crate::group::health::not_ready;
 use chance::{random_below, wait_up_to};
 use kvs_testing::history::{Action, Event, is_explained};
 use pipeline::Pipelines;
+use seeds::{Seed, Seeds, only_seed};
 use sender::Sender;
 use servers::{MACHINES, Servers, address};
 
@@ -289,28 +291,13 @@ async fn jump_clock_of_follower(servers: &Servers) {
     }
 }
 
-/// The seed of a run. Dropping it during a panic prints the seed.
-struct Seed(u64);
-
-impl Drop for Seed {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            eprintln!("KVS_SEED={} repeats this failure", self.0);
-        }
-    }
-}
-
 #[test]
 fn results_are_linearizable_under_random_faults() {
-    if let Ok(seed) = std::env::var("KVS_SEED") {
-        return drop(History::run(seed.parse().unwrap()));
-    }
-    let seeds = sized(2, 20, 500);
-    let (next, totals) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
+    let seeds = Mutex::new(Seeds::up_to(sized(2, 20, 500)));
+    let next_seed = || seeds.lock().unwrap().next();
+    let totals = Mutex::new((0, BTreeMap::<Fault, u64>::new()));
     let run_seeds = || {
-        while let seed = Seed(next.fetch_add(1, Ordering::Relaxed))
-            && seed.0 < seeds
-        {
+        while let Some(seed) = next_seed() {
             let history = History::run(seed.0);
             let (results, faults) = &mut *totals.lock().unwrap();
             *results += history.events.take().values().flatten().filter(|event| !event.optional).count() as u64;
@@ -319,6 +306,11 @@ fn results_are_linearizable_under_random_faults() {
     };
     let cores = thread::available_parallelism().unwrap().get();
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run_seeds))));
+    if only_seed().is_some() {
+        return;
+    }
+
+    let seeds = seeds.into_inner().unwrap().begun();
     let (results, faults) = totals.into_inner().unwrap();
     eprintln!("{seeds} histories, {results} results, {faults:?}");
     let all = FAULTS.len() + SINGLE_FAULTS.len();

@@ -10,10 +10,11 @@ use kvs_engine::backup::restore;
 use kvs_testing::sized;
 use tempfile::TempDir;
 
+use super::History;
 use super::bank::Script;
 use super::chance::{random_below, wait_up_to};
+use super::seeds::Seeds;
 use super::servers::{MACHINES, Servers};
-use super::{History, Seed};
 use crate::archive::page;
 use crate::archive::replay::Replay;
 use crate::base::platform::simulate;
@@ -95,9 +96,8 @@ async fn archive(servers: &Servers, history: &History, acknowledged: &Cell<u64>)
 
 #[test]
 fn a_restore_to_each_index_equals_the_model() {
-    let only = std::env::var("KVS_SEED").ok().map(|seed| seed.parse().unwrap());
     let mut entries = 0;
-    for seed in only.map_or(0..sized(2, 10, 200), |seed| seed..seed + 1).map(Seed) {
+    for seed in Seeds::up_to(sized(2, 10, 200)) {
         simulate(seed.0, async {
             let (servers, history, acknowledged) =
                 (Servers::new([1, 3, 3, 5][random_below(4)]), History::default(), Cell::new(0));

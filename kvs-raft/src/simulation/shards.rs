@@ -11,12 +11,13 @@ use std::time::Duration;
 use futures::future::join;
 use kvs_engine::{Error, Operation, Outcome, Work};
 use kvs_protocol::shards::Move;
+use kvs_testing::sized;
 use openraft::Instant as _;
 
-use super::Seed;
 use super::bank::Script;
 use super::chance::{random_below, wait_up_to};
 use super::scenarios::ms;
+use super::seeds::{Seed, Seeds};
 use crate::base::platform::{self, Conditions, simulate};
 use crate::base::tasks::{Instant, sleep};
 use crate::ownership::record::Step;
@@ -125,12 +126,10 @@ fn survive(seed: Seed, mut faults: Vec<(Role, Moment, Fault)>) {
 
 /// The short form gives each role and moment one kind of fault, and the full form all kinds.
 fn survive_faults_of(role: Role) {
-    let is_full = std::env::var("KVS_TORTURE").is_ok_and(|form| form == "full");
-    let only = std::env::var("KVS_SEED").ok().map(|seed| seed.parse().unwrap());
-    for seed in only.map_or(0..if is_full { 12 } else { 1 }, |seed: u64| seed..seed + 1) {
-        let first = usize::try_from(seed).unwrap() + role as usize;
+    for seed in Seeds::up_to(sized(1, 1, 12)) {
+        let first = usize::try_from(seed.0).unwrap() + role as usize;
         let faults = MOMENTS.into_iter().zip(first..).map(|(moment, kind)| (role, moment, FAULTS[kind % FAULTS.len()]));
-        survive(Seed(seed), faults.collect());
+        survive(seed, faults.collect());
     }
 }
 
