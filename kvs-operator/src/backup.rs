@@ -24,7 +24,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::{ObjectRef, Store};
 
 use observe::{observe_with_evidence, outdated_job};
-use plan::{Step, ended, plan_with};
+use plan::{Facts, Step, ended, next_step};
 
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::Error;
@@ -70,6 +70,7 @@ impl Reconcile<KvsBackup> for BackupReconciler {
             pods::clean_up(&self.cluster, backup).await?;
             return Ok(Action::await_change());
         }
+
         let (mut observed, evidence) =
             observe_with_evidence(&self.cluster, &self.settings, &self.stores, backup).await?;
         let store = self.stores.get(&ObjectRef::new(&backup.spec.store_ref.name).within(&namespace));
@@ -79,7 +80,8 @@ impl Reconcile<KvsBackup> for BackupReconciler {
             self.cluster.objects::<Job>(&namespace).delete(&outdated.name_any(), outdated.uid()).await?;
             return Ok(Action::requeue(jittered(WAITING_RETRY)));
         }
-        let mut step = plan_with(&observed, &evidence, backup);
+
+        let mut step = next_step(Facts { backup, observed: &observed, evidence: &evidence });
         let mut failure = None;
         if let Step::Start(job) = &step {
             match self.cluster.objects::<Job>(&namespace).apply(&job::name(backup), job, Mode::Write).await {
@@ -91,7 +93,9 @@ impl Reconcile<KvsBackup> for BackupReconciler {
                 Err(error) => return Err(error),
             }
         }
-        let (status, event) = status::report_with(backup, &observed, &evidence, &step, Timestamp::now());
+
+        let facts = Facts { backup, observed: &observed, evidence: &evidence };
+        let (status, event) = status::describe(facts, &step, Timestamp::now());
         if !has_status(backup, &status) {
             self.cluster.write_status(backup, &status).await?;
             record(&self.cluster, backup, event.into_iter().collect()).await;
@@ -99,11 +103,13 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         if let Some(error) = failure.filter(|_| !status.is_final()) {
             return Err(error);
         }
+
         if status.is_final() {
             pods::clean_up(&self.cluster, backup).await?;
         } else if let (Some(job), Step::Nothing) = (&observed.job, &step) {
             pods::end_failed_attempts(&self.cluster, job, &evidence.pods).await?;
         }
+
         let has_ended = observed.job.as_ref().is_some_and(|job| ended(job).is_some());
         Ok(match step {
             _ if status.is_final() => Action::await_change(),
@@ -120,8 +126,12 @@ impl Reconcile<KvsBackupSchedule> for BackupReconciler {
         let backups = self.cluster.objects::<KvsBackup>(&namespace);
         let target_problem = target::check(&self.cluster, &namespace, &schedule.spec.target).await?;
         let own = backups.list(&format!("{}={}", names::BACKUP_SCHEDULE, schedule.name_any())).await?;
-        let schedule::Plan { create, delete, status, events, next } =
-            schedule::plan_with(schedule, &own, &self.stores.state(), target_problem, Timestamp::now());
+
+        let schedule::Plan { create, delete, status, events, next } = {
+            let facts = schedule::Facts { schedule, backups: &own, stores: &self.stores.state(), target_problem };
+            schedule::decide(facts, Timestamp::now())
+        };
+
         if let Some(new) = create {
             backups.apply(&new.name_any(), &new, Mode::Write).await?;
         }
@@ -132,6 +142,7 @@ impl Reconcile<KvsBackupSchedule> for BackupReconciler {
             self.cluster.write_status(schedule, &status).await?;
         }
         record(&self.cluster, schedule, events).await;
+
         let wait = next.map(|next| Duration::try_from(next.duration_since(Timestamp::now())).unwrap_or_default());
         // Poll, because no watch reports that the store or the target of a schedule was created.
         let is_unhealthy =

@@ -1,6 +1,12 @@
 //! Reconciles a `KvsStore`: validates the spec, reads the existing objects, polls the members, applies the manifests,
 //! and writes the status and the events. It changes or deletes only objects that belong to the store, including its
 //! pods; `store/apply.rs` lists the writes.
+//!
+//! Invariants:
+//! * The facts are complete before the manifests are built. Only the Secrets of the token and of the shards are
+//!   written earlier.
+//! * The optional features and the status get the objects as they were written.
+//! * An `Err` of a step ends the reconcile without a new status. A failure that the status reports is in `Outcome`.
 
 pub mod apply;
 mod archive;
@@ -9,6 +15,8 @@ pub mod build;
 mod claim_metadata;
 pub(crate) mod client_pod;
 mod evidence;
+#[doc(hidden)]
+pub mod facts;
 mod fallback;
 #[cfg(test)]
 mod fixture;
@@ -47,16 +55,16 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kvs_protocol::kubernetes::in_place::Restore;
 
-use apply::{NameConflict, Outcome, apply_with};
-use evidence::Evidence;
+use apply::{Applied, Outcome, write_objects};
+use facts::{Evidence, Facts};
 use members::next_members;
 use observe::{Observed, Observer};
-use part::{Part, RETRY};
+use part::RETRY;
 use shards::{Shards, Summary};
-use status::{Report, StatusInput, change_events, report_with};
+use status::{Features, Report, StatusInput, change_events, describe};
 use validate::{Settings, ValidStore, ValidationError, validate};
 
-use crate::crd::{ConditionType, KvsStore, KvsStoreStatus, find_condition};
+use crate::crd::{KvsStore, KvsStoreStatus};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
@@ -76,38 +84,56 @@ pub struct StoreReconciler {
     pub with_partial_status: Mutex<HashSet<String>>,
 }
 
+/// A store with a valid spec, before its manifests are applied.
+struct Prepared {
+    valid: ValidStore,
+    observed: Observed,
+    evidence: Evidence,
+    shards: Option<Shards>,
+    /// The result of creating the token's Secret.
+    token_secret: Result<(), Error>,
+    /// The result of creating the shards' Secret. After an error, the store's own objects are not applied.
+    shards_secret: Result<(), Error>,
+}
+
 /// What one reconcile has read and written.
-#[derive(Default)]
 struct Pass {
+    validation: Result<ValidStore, Vec<ValidationError>>,
     observed: Observed,
     evidence: Evidence,
     outcome: Outcome,
-    shards: Summary,
-    parts: Vec<Part>,
-    followed_until: Option<String>,
+    features: Features,
 }
 
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
         let restore = in_place::of(store);
         let store = &*in_place::apply_to(store, restore.as_ref());
-        let (validation, mut pass) = match validate(store, &self.settings) {
-            // The futures are boxed, because an unoptimized build has several copies of each on the stack.
+
+        let mut pass = match validate(store, &self.settings) {
             Ok(valid) => {
-                Box::pin(self.manage(store, valid, restore.as_ref())).await.map(|(valid, pass)| (Ok(valid), pass))?
+                // The futures are boxed, because an unoptimized build has several copies of each on the stack.
+                let prepared = Box::pin(self.prepare(store, valid)).await?;
+                Box::pin(self.manage(store, prepared, restore)).await?
             }
-            Err(errors) => {
-                (Err(errors), Pass { observed: self.observer.observe(store, None).await?, ..Pass::default() })
-            }
+            Err(errors) => Pass {
+                validation: Err(errors),
+                observed: self.observer.observe(store, None).await?,
+                evidence: Evidence::default(),
+                outcome: Outcome::default(),
+                features: Features { restore, ..Features::default() },
+            },
         };
         // If the failure may be temporary, retry before reporting it in the status.
         if let Some(error) = pass.outcome.failure.take_if(|error| !error.is_reportable(failures)) {
             return Err(error);
         }
-        let report = self.report(store, validation.as_ref().map_err(Vec::as_slice), &pass, restore);
+
+        let report = self.report(store, &pass);
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
-        let next = next_reconcile(&pass, validation.as_ref().ok(), report.is_progressing);
+
+        let next = next_reconcile(&pass, report.is_progressing);
         if let Some(error) = pass.outcome.failure.or(pass.outcome.growth_failure) {
             return Err(error);
         }
@@ -118,90 +144,109 @@ impl Reconcile<KvsStore> for StoreReconciler {
 }
 
 impl StoreReconciler {
-    /// Reads and writes the objects of a store with a valid spec. Also returns the spec as it was applied.
-    async fn manage(
-        &self,
-        store: &KvsStore,
-        mut valid: ValidStore,
-        restore: Option<&Restore>,
-    ) -> Result<(ValidStore, Pass), Error> {
+    /// Creates the Secrets of the token and of the shards, and collects the facts.
+    async fn prepare(&self, store: &KvsStore, mut valid: ValidStore) -> Result<Prepared, Error> {
         let Self { cluster, observer, .. } = self;
         // The Secret comes first, so that no status reports it as missing.
-        let token = generated_secret::create_token(cluster, &mut valid).await;
-        let mut observed = observer.observe(store, Some(&valid)).await?;
+        let token_secret = generated_secret::create_token(cluster, &mut valid).await;
+
+        let observed = observer.observe(store, Some(&valid)).await?;
         let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
         let mut evidence = Evidence::collect(observer, store, &valid, &observed).await?;
-        let beginning = restore_if_empty::event(store, &observed);
-        let (mut outcome, shards) = Box::pin(self.apply(store, &mut valid, &mut observed, &mut evidence)).await?;
-        outcome.failure = outcome.failure.or(token.err());
-        let mut parts = Vec::new();
-        if !outcome.conflicts.iter().any(NameConflict::blocks) {
-            let has_pods = shards.has_pods || !observed.pods.is_empty();
-            parts.push(Box::pin(archive::reconcile(cluster, store, &valid, &observed, &evidence, has_pods)).await?);
-            parts.push(tokens::reconcile(observer, store, &valid, &observed, evidence.is_whole).await?);
-            parts.push(in_place::reconcile(observer, store, restore, has_pods).await?);
-        }
-        let (part, followed_until) = Box::pin(hand_over::reconcile(cluster, store, &valid, &observed, &evidence)).await;
-        parts.push(part);
-        if !valid.is_paused() {
-            let mut events = change_events(&observed, &outcome);
-            events.extend(beginning.filter(|_| !outcome.changes.is_empty()));
-            record(cluster, store, events).await;
-        }
-        Ok((valid, Pass { observed, evidence, outcome, shards, parts, followed_until }))
-    }
 
-    fn report(
-        &self,
-        store: &KvsStore,
-        validation: Result<&ValidStore, &[ValidationError]>,
-        pass: &Pass,
-        restore: Option<Restore>,
-    ) -> Report {
-        let Pass { observed, evidence, outcome, shards, parts, followed_until } = pass;
-        let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default();
-        let input =
-            StatusInput { store, validation, observed, outcome, is_crd_outdated: self.has_partial_status(store), now };
-        let mut report = report_with(&input, evidence, shards, parts);
-        let holds = |kind| find_condition(&report.status.conditions, kind).is_some_and(|found| found.status == "True");
-        let serves = holds(ConditionType::Ready) || holds(ConditionType::Available) && observed.reports.is_serving;
-        let (noted, event) = restore.map(|restore| in_place::status(store, restore, serves)).unzip();
-        report.status.followed_until.clone_from(followed_until);
-        report.status.restore_in_place = noted;
-        report.events.extend(event.flatten());
-        report
-    }
-
-    /// Applies the store's own objects, and then the KvsStores of its further shards.
-    async fn apply(
-        &self,
-        store: &KvsStore,
-        valid: &mut ValidStore,
-        observed: &mut Observed,
-        evidence: &mut Evidence,
-    ) -> Result<(Outcome, Summary), Error> {
-        let Self { cluster, observer, .. } = self;
-        let Some(mut shards) = Shards::observe(observer, store, valid, observed).await? else {
-            let mut outcome = apply_with(cluster, valid, observed, evidence).await;
-            outcome.failure =
-                outcome.failure.or(shards::update_owners(cluster, store, &mut observed.claims).await.err());
-            return Ok((outcome, Summary::default()));
-        };
-        shards.configure(valid);
-        let mut outcome = match shards.create_secret(cluster, valid, observed).await {
-            Ok(missing) => {
-                evidence.missing_secret = evidence.missing_secret.take().or(missing);
-                apply_with(cluster, valid, observed, evidence).await
+        let shards = Shards::observe(observer, store, &valid, &observed).await?;
+        let mut shards_secret = Ok(());
+        if let Some(shards) = &shards {
+            shards.configure(&mut valid);
+            match shards.create_secret(cluster, &valid, &observed).await {
+                Ok(missing) => evidence.missing_secret = evidence.missing_secret.or(missing),
+                Err(error) => shards_secret = Err(error),
             }
-            Err(error) => Outcome { failure: Some(error), ..Outcome::default() },
-        };
-        let is_stable = shards::is_stable(observed, evidence) && outcome.failure.is_none();
-        if !outcome.conflicts.iter().any(NameConflict::blocks) {
-            let applied = shards.apply(cluster, store, valid, observed, is_stable).await;
-            outcome.failure = outcome.failure.or(applied.err());
         }
-        Ok((outcome, shards.summary(observer, store, valid, is_stable)))
+        Ok(Prepared { valid, observed, evidence, shards, token_secret, shards_secret })
+    }
+
+    /// Writes the store's own objects, and then the objects of its shards and of its other features.
+    async fn manage(&self, store: &KvsStore, prepared: Prepared, restore: Option<Restore>) -> Result<Pass, Error> {
+        let Prepared { valid, observed, evidence, shards, token_secret, shards_secret } = prepared;
+        let before = Facts { valid: &valid, observed: &observed, evidence: &evidence };
+
+        let Applied { mut objects, mut outcome } = match shards_secret {
+            Ok(()) => Box::pin(write_objects(&self.cluster, before)).await,
+            Err(error) => {
+                Applied { objects: observed.clone(), outcome: Outcome { failure: Some(error), ..Outcome::default() } }
+            }
+        };
+        if shards.is_none() {
+            outcome.keep_first_failure(shards::update_owners(&self.cluster, store, &mut objects.claims).await);
+        }
+
+        let after = Facts { observed: &objects, ..before };
+        let shards = Box::pin(self.apply_shards(store, after, shards, &mut outcome)).await;
+        outcome.keep_first_failure(token_secret);
+        let features = Box::pin(self.apply_features(store, after, &outcome, shards, restore)).await?;
+
+        if !valid.is_paused() {
+            let mut events = change_events(&objects, &outcome);
+            events.extend(restore_if_empty::event(store, &observed).filter(|_| !outcome.changes.is_empty()));
+            record(&self.cluster, store, events).await;
+        }
+        Ok(Pass { validation: Ok(valid), observed: objects, evidence, outcome, features })
+    }
+
+    /// Writes the KvsStores of the further shards.
+    async fn apply_shards(
+        &self,
+        store: &KvsStore,
+        facts: Facts<'_>,
+        shards: Option<Shards>,
+        outcome: &mut Outcome,
+    ) -> Summary {
+        let Some(mut shards) = shards else { return Summary::default() };
+        let Facts { valid, observed, evidence } = facts;
+
+        let is_stable = shards::is_stable(observed, evidence) && outcome.failure.is_none();
+        if !outcome.is_blocked() {
+            outcome.keep_first_failure(shards.apply(&self.cluster, store, valid, observed, is_stable).await);
+        }
+        shards.summary(&self.observer, store, valid, is_stable)
+    }
+
+    /// Reconciles the archive, the tokens, a restore in place and a standby.
+    async fn apply_features(
+        &self,
+        store: &KvsStore,
+        facts: Facts<'_>,
+        outcome: &Outcome,
+        shards: Summary,
+        restore: Option<Restore>,
+    ) -> Result<Features, Error> {
+        let Self { cluster, observer, .. } = self;
+        let mut parts = Vec::new();
+        if !outcome.is_blocked() {
+            let has_pods = shards.has_pods || !facts.observed.pods.is_empty();
+            parts.push(Box::pin(archive::reconcile(cluster, store, facts, has_pods)).await?);
+            parts.push(tokens::reconcile(observer, store, facts).await?);
+            parts.push(in_place::reconcile(observer, store, restore.as_ref(), has_pods).await?);
+        }
+
+        let (standby, followed_until) = Box::pin(hand_over::reconcile(cluster, store, facts)).await;
+        parts.push(standby);
+        Ok(Features { shards, parts, followed_until, restore })
+    }
+
+    fn report(&self, store: &KvsStore, pass: &Pass) -> Report {
+        let Pass { validation, observed, evidence, outcome, features } = pass;
+        let input = StatusInput {
+            store,
+            validation: validation.as_ref().map_err(Vec::as_slice),
+            observed,
+            outcome,
+            is_crd_outdated: self.has_partial_status(store),
+            now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
+        };
+        describe(&input, evidence, features)
     }
 
     async fn write_status(&self, store: &KvsStore, status: &KvsStoreStatus) -> Result<(), Error> {
@@ -227,21 +272,23 @@ impl StoreReconciler {
 }
 
 /// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(pass: &Pass, valid: Option<&ValidStore>, is_progressing: bool) -> Duration {
-    let Pass { observed, evidence, outcome, shards, parts, .. } = pass;
+fn next_reconcile(pass: &Pass, is_progressing: bool) -> Duration {
+    let Pass { validation, observed, evidence, outcome, features: Features { shards, parts, .. } } = pass;
+    let valid = validation.as_ref().ok();
     let has_several = valid.is_some_and(|valid| valid.group.is_some() || valid.spec.replicas > 1);
     let waits = observed.source.problem().is_some()
         || observed.secrets.problems().next().is_some()
         || evidence.missing_secret.is_some()
         || shards.fault.is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
+
     let own = Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
         // Poll, because no watch reports the members' replication progress.
         2
     } else if waits {
         // Poll, because no watch reports changes to a store's Secrets or source backup.
         RETRY.as_secs()
-    } else if outcome.conflicts.iter().any(NameConflict::blocks) {
+    } else if outcome.is_blocked() {
         // Poll the conflicting object, because the watches cover only objects with the operator's label.
         30
     } else if has_secrets || has_several {
@@ -250,6 +297,7 @@ fn next_reconcile(pass: &Pass, valid: Option<&ValidStore>, is_progressing: bool)
     } else {
         3600
     });
+
     let next = jittered(parts.iter().filter_map(|part| part.next_reconcile).fold(own, Duration::min));
     let has_deadlines = is_progressing || !evidence.is_whole && valid.is_some_and(ValidStore::is_running);
     evidence.until_next_check().filter(|_| has_deadlines).map_or(next, |check| check.min(next))

@@ -14,10 +14,10 @@ use kvs_operator::problem::Problem;
 use kvs_operator::store::apply::Outcome;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::secrets::{Certificate, Secrets, Validity, check_certificate, check_token};
-use kvs_operator::store::status::{Report, StatusInput, report};
+use kvs_operator::store::status::{Report, StatusInput};
 use kvs_operator::store::validate::validate;
 use rcgen::{CertificateParams, KeyPair};
-use support::{settings, store_with, valid};
+use support::{decisions, settings, store_with, valid};
 
 const TOKEN: &str = "{auth: {mode: Token, tokenSecretRef: {name: t, key: token}}, tls: {mode: Server, secretName: c}}";
 const TLS: &str = "{tls: {mode: Server, secretName: c}}";
@@ -126,7 +126,7 @@ fn reported(store: &KvsStore, secrets: Secrets, second: i64) -> Report {
     let validation = validate(store, &settings());
     let set = support::stateful_set(validation.as_ref().unwrap(), &Observed::default());
     let observed = Observed { stateful_set: Some(set), secrets, ..Observed::default() };
-    report(&StatusInput {
+    decisions::describe(&StatusInput {
         store,
         observed: &observed,
         validation: validation.as_ref().map_err(Vec::as_slice),

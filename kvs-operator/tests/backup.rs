@@ -1,5 +1,5 @@
 //! Tests the plan and the status of backups and schedules at each stage of a backup. `KVS_FIX=1` rewrites the expected
-//! Jobs in tests/golden-jobs.
+//! Jobs in tests/golden-jobs. The target is always usable here; reconcile_backups.rs tests the other targets.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -12,11 +12,12 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
-use kvs_operator::backup::plan::{Observed, PodResult, Prerequisites, Step, plan};
+use kvs_operator::backup::plan::{self, Evidence, Facts, Observed, PodResult, Prerequisites, Step};
 use kvs_operator::backup::report::Report;
 use kvs_operator::backup::schedule;
 use kvs_operator::backup::status;
-use kvs_operator::crd::{KvsBackup, KvsBackupSchedule, KvsStore, KvsStoreStatus, Restored};
+use kvs_operator::crd::{KvsBackup, KvsBackupSchedule, KvsBackupStatus, KvsStore, KvsStoreStatus, Restored};
+use kvs_operator::runtime::reporter::Event;
 use kvs_operator::store::secrets::{Certificate, Secrets};
 use kvs_operator::store::validate::validate;
 use kvs_protocol::backup_record::BackupReport;
@@ -28,23 +29,23 @@ fn at(text: &str) -> Timestamp {
     text.parse().unwrap()
 }
 
-fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     at("2026-12-01T02:00:30Z")
 }
 
-fn backup(spec: &str) -> KvsBackup {
+pub(crate) fn backup(spec: &str) -> KvsBackup {
     let yaml = format!(
         "apiVersion: kvs.aryavarth.io/v1alpha1\nkind: KvsBackup\nmetadata: {{name: monday, namespace: shop, uid: 99999999-8888-7777-6666-555555555555, generation: 1}}\nspec: {spec}"
     );
     serde_yaml::from_str(&yaml).unwrap()
 }
 
-fn monday() -> KvsBackup {
+pub(crate) fn monday() -> KvsBackup {
     backup("{storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}}")
 }
 
 /// A store that serves requests.
-fn serving(spec: &str) -> KvsStore {
+pub(crate) fn serving(spec: &str) -> KvsStore {
     let mut store = support::store_with(spec);
     store.status = Some(
         serde_json::from_value(json!({"conditions": [{
@@ -55,18 +56,35 @@ fn serving(spec: &str) -> KvsStore {
     store
 }
 
-fn prerequisites(store: KvsStore) -> Prerequisites {
+pub(crate) fn prerequisites(store: KvsStore) -> Prerequisites {
     let validation = validate(&store, &support::settings());
     Prerequisites { store: Some((store, validation)), has_claim: true, secrets: Secrets::default() }
 }
 
-fn observed(prerequisites: Prerequisites) -> Observed {
+pub(crate) fn observed(prerequisites: Prerequisites) -> Observed {
     Observed { prerequisites: Some(prerequisites), ..Observed::default() }
+}
+
+fn next_step(observed: &Observed, backup: &KvsBackup) -> Step {
+    plan::next_step(Facts { backup, observed, evidence: &Evidence::default() })
+}
+
+fn describe(backup: &KvsBackup, observed: &Observed, step: &Step, now: Timestamp) -> (KvsBackupStatus, Option<Event>) {
+    status::describe(Facts { backup, observed, evidence: &Evidence::default() }, step, now)
+}
+
+fn decide(
+    schedule: &KvsBackupSchedule,
+    backups: &[KvsBackup],
+    stores: &[Arc<KvsStore>],
+    now: Timestamp,
+) -> schedule::Plan {
+    schedule::decide(schedule::Facts { schedule, backups, stores, target_problem: None }, now)
 }
 
 /// Builds the Job for `backup`, and sets its status to `status`.
 fn job(backup: &KvsBackup, status: serde_json::Value) -> Job {
-    let Step::Start(mut job) = plan(&observed(prerequisites(serving("{}"))), backup) else {
+    let Step::Start(mut job) = next_step(&observed(prerequisites(serving("{}"))), backup) else {
         panic!("expected Step::Start")
     };
     job.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T02:00:01Z")).unwrap();
@@ -92,8 +110,8 @@ fn report() -> PodResult {
 
 /// Returns the reason of the `Complete` condition, and whether the `Failed` condition is true.
 fn state_of(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
-    let step = plan(observed, backup);
-    let (status, _) = status::report(backup, observed, &step, now());
+    let step = next_step(observed, backup);
+    let (status, _) = describe(backup, observed, &step, now());
     let complete = status.conditions.iter().find(|condition| condition.type_ == "Complete").unwrap();
     (complete.reason.clone(), status.says("Failed"))
 }
@@ -112,7 +130,7 @@ fn jobs_match_their_golden_files() {
         if store == SECURED {
             prerequisites.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
         }
-        let Step::Start(job) = plan(&observed(prerequisites), &backup) else { panic!("{file}: it starts") };
+        let Step::Start(job) = next_step(&observed(prerequisites), &backup) else { panic!("{file}: it starts") };
         let text = serde_yaml::to_string(&job).unwrap();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden-jobs").join(file);
         if std::env::var_os("KVS_FIX").is_some() {
@@ -142,7 +160,7 @@ fn without_a_ca_the_job_trusts_the_stores_certificate_and_gets_no_private_key() 
         secrets: Secrets { token: None, certificate: Some(Ok(certificate(false))) },
         ..prerequisites(serving("{tls: {mode: Server, secretName: orders-tls}}"))
     };
-    let Step::Start(job) = plan(&observed(no_ca), &monday()) else { panic!("it starts") };
+    let Step::Start(job) = next_step(&observed(no_ca), &monday()) else { panic!("it starts") };
     let job = json!(job).to_string();
     assert!(
         job.contains("--tls-ca=/etc/kvs-tls/tls.crt") && !job.contains("ca.crt") && !job.contains("tls.key"),
@@ -164,27 +182,25 @@ fn a_job_with_an_identity_runs_as_its_service_account_and_reports_a_path_in_the_
 #[test]
 fn each_missing_prerequisite_has_its_own_reason() {
     let monday = monday();
-    let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
     let hibernated = prerequisites(serving("{desiredState: Hibernated}"));
     for (prerequisites, reason, names, is_final) in [
         (Prerequisites::default(), "StoreMissing", &["KvsStore orders"][..], false),
-        (no_claim, "ClaimMissing", &["PersistentVolumeClaim backups"], false),
         (hibernated, "StoreHibernated", &["KvsStore orders"], false),
         (prerequisites(serving("{image: 'a b'}")), "StoreRefused", &["SpecAccepted"], false),
         (prerequisites(support::store_with("{}")), "StoreNotAvailable", &["KvsStore orders"], false),
         (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", &["sled"], true),
     ] {
         let observed = observed(prerequisites);
-        let step = plan(&observed, &monday);
+        let step = next_step(&observed, &monday);
         assert!(matches!((&step, is_final), (Step::Wait(_), false) | (Step::Refuse(_), true)), "{reason}: {step:?}");
-        let (status, event) = status::report(&monday, &observed, &step, now());
+        let (status, event) = describe(&monday, &observed, &step, now());
         assert_eq!(status.conditions[0].reason, reason);
         let message = &status.conditions[0].message;
         assert!(names.iter().all(|name| message.contains(name)), "{message}");
         assert_eq!(status.is_final(), is_final, "{reason}");
         assert!(event.unwrap().severity == EventType::Warning, "{reason}");
         let again = KvsBackup { status: Some(status.clone()), ..monday.clone() };
-        let (second, event) = status::report(&again, &observed, &plan(&observed, &again), at("2026-12-01T03:00:00Z"));
+        let (second, event) = describe(&again, &observed, &next_step(&observed, &again), at("2026-12-01T03:00:00Z"));
         if !is_final {
             assert_eq!((second, event), (status, None), "{reason}: the status is unchanged");
         }
@@ -212,7 +228,7 @@ fn the_status_of_a_backup_follows_its_job() {
     assert_eq!(state_of(&monday, &look(ended("Failed"), None)), ("BackupFailed".into(), true));
 
     let whole = look(ended("Complete"), Some(report()));
-    let (status, event) = status::report(&monday, &whole, &plan(&whole, &monday), now());
+    let (status, event) = describe(&monday, &whole, &next_step(&whole, &monday), now());
     assert!(status.says("Complete") && !status.says("Failed"));
     let event = event.unwrap();
     assert!(event.severity == EventType::Normal && event.note.contains("orders/monday-99999999"), "{event:?}");
@@ -224,8 +240,8 @@ fn the_status_of_a_backup_follows_its_job() {
     // A final status never changes, even if the Job is deleted.
     let done = KvsBackup { status: Some(status.clone()), ..monday };
     let gone = observed(Prerequisites::default());
-    assert!(matches!(plan(&gone, &done), Step::Nothing));
-    assert_eq!(status::report(&done, &gone, &Step::Nothing, now()), (status, None));
+    assert!(matches!(next_step(&gone, &done), Step::Nothing));
+    assert_eq!(describe(&done, &gone, &Step::Nothing, now()), (status, None));
 }
 
 #[test]
@@ -234,7 +250,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
     let made_at = "2026-10-01T02:00:07Z".parse().ok();
     let pod_result = Some(PodResult::Report(Report { made_at, ..report_of("monday-11111111") }));
     let found = Observed { job: Some(job(&monday, ended("Complete"))), pod_result, prerequisites: None };
-    let (status, event) = status::report(&monday, &found, &plan(&found, &monday), now());
+    let (status, event) = describe(&monday, &found, &next_step(&found, &monday), now());
     assert!(status.says("Complete"), "a store can be restored from the backup");
     assert_eq!((status.conditions[0].reason.as_str(), event.unwrap().severity), ("BackupFound", EventType::Warning));
     for words in ["orders/monday-11111111", "4096 bytes", "2026-10-01T02:00:07Z", "storeId 1111", "not overwritten"] {
@@ -250,7 +266,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
 fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T00:00:00Z")).unwrap();
-    let started = |spec: &str| match plan(&observed(prerequisites(support::store_with(spec))), &monday) {
+    let started = |spec: &str| match next_step(&observed(prerequisites(support::store_with(spec))), &monday) {
         Step::Start(job) => job.spec.unwrap().template.spec.unwrap(),
         step => panic!("{spec}: {step:?}"),
     };
@@ -271,7 +287,7 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     }
     // If the Job finds no backup, the KvsBackup does not fail, and the search is repeated.
     let Step::Start(mut search) =
-        plan(&observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
+        next_step(&observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
     else {
         panic!("it starts")
     };
@@ -281,7 +297,7 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     assert_eq!(state_of(&monday, &found_nothing), ("BackupNotFound".into(), false));
     let other = support::store_with("{bootstrap: {backupRef: {name: sunday}}}");
     assert!(
-        matches!(plan(&observed(prerequisites(other)), &monday), Step::Wait(problem) if problem.reason == "StoreNotAvailable")
+        matches!(next_step(&observed(prerequisites(other)), &monday), Step::Wait(problem) if problem.reason == "StoreNotAvailable")
     );
 }
 
@@ -290,7 +306,7 @@ fn a_job_without_a_pod_is_reported_after_a_minute() {
     let monday = monday();
     let look = |status, now| {
         let observed = Observed { job: Some(job(&monday, status)), pod_result: None, prerequisites: None };
-        let (status, event) = status::report(&monday, &observed, &plan(&observed, &monday), at(now));
+        let (status, event) = describe(&monday, &observed, &next_step(&observed, &monday), at(now));
         let complete = &status.conditions[0];
         (
             complete.reason.clone(),
@@ -312,12 +328,12 @@ fn a_job_of_another_owner_is_a_name_conflict() {
     let monday = monday();
     let look = |job: Job| Observed { job: Some(job), pod_result: None, prerequisites: None };
     let mut other = job(&monday, json!({}));
-    assert!(matches!(plan(&look(other.clone()), &monday), Step::Nothing));
+    assert!(matches!(next_step(&look(other.clone()), &monday), Step::Nothing));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
-    assert!(matches!(plan(&look(other), &monday), Step::Wait(problem) if problem.reason == "NameTaken"));
+    assert!(matches!(next_step(&look(other), &monday), Step::Wait(problem) if problem.reason == "NameTaken"));
 }
 
-fn nightly(spec: &str) -> KvsBackupSchedule {
+pub(crate) fn nightly(spec: &str) -> KvsBackupSchedule {
     let yaml = format!(
         "apiVersion: kvs.aryavarth.io/v1alpha1\nkind: KvsBackupSchedule\nmetadata: {{name: nightly, namespace: shop, creationTimestamp: '2026-11-28T12:00:00Z', generation: 1}}\nspec: {{storeRef: {{name: orders}}, target: {{persistentVolumeClaim: {{claimName: backups}}}}, schedule: 0 2 * * *, {spec}}}"
     );
@@ -350,7 +366,7 @@ fn of_day(day: u8, end: &str) -> KvsBackup {
 #[test]
 fn several_missed_times_create_one_backup() {
     let mut schedule = nightly("keep: {last: 3}");
-    let first = schedule::plan(&schedule, &[], &[], now());
+    let first = decide(&schedule, &[], &[], now());
     let made = first.create.unwrap();
     assert_eq!(made.name_any(), "nightly-202612010200", "three nights passed, one backup is made");
     assert_eq!(made.spec.replaces, Vec::<String>::new());
@@ -365,14 +381,14 @@ fn several_missed_times_create_one_backup() {
     assert_eq!(first.next, Some(at("2026-12-02T02:00:00Z")));
 
     // The operator died after creating the backup and before writing the status.
-    let again = schedule::plan(&schedule, &[*made.clone()], &[], now());
+    let again = decide(&schedule, &[*made.clone()], &[], now());
     assert!(again.create.is_none(), "one at a time");
     assert_eq!(again.status.last_schedule_time, first.status.last_schedule_time);
     // The status was written, but a user deleted the backup.
     schedule.status = Some(first.status);
-    assert!(schedule::plan(&schedule, &[], &[], now()).create.is_none());
+    assert!(decide(&schedule, &[], &[], now()).create.is_none());
     // If nothing changes, nothing is written.
-    let quiet = schedule::plan(&schedule, &[*made], &[], now());
+    let quiet = decide(&schedule, &[*made], &[], now());
     assert_eq!(Some(&quiet.status), schedule.status.as_ref());
     assert!(quiet.events.is_empty() && quiet.delete.is_empty());
 }
@@ -381,14 +397,14 @@ fn several_missed_times_create_one_backup() {
 fn a_backup_whose_report_is_missing_does_not_block_the_next() {
     let mut lost = of_day(30, "Running");
     let schedule = nightly("keep: {last: 2}");
-    let made = |backup: &KvsBackup| schedule::plan(&schedule, std::slice::from_ref(backup), &[], now());
+    let made = |backup: &KvsBackup| decide(&schedule, std::slice::from_ref(backup), &[], now());
     assert!(made(&lost).create.is_none(), "one at a time");
     let observed = Observed { job: Some(job(&lost, ended("Complete"))), pod_result: None, prerequisites: None };
-    lost.status = Some(status::report(&lost, &observed, &Step::Nothing, now()).0);
+    lost.status = Some(describe(&lost, &observed, &Step::Nothing, now()).0);
     let plan = made(&lost);
     assert_eq!(plan.create.unwrap().name_any(), "nightly-202612010200");
     assert!(plan.delete.is_empty(), "a recreated Job finds the data");
-    assert_eq!(schedule::plan(&schedule, &[lost], &[], at("2026-11-30T03:00:00Z")).status.active, None);
+    assert_eq!(decide(&schedule, &[lost], &[], at("2026-11-30T03:00:00Z")).status.active, None);
 }
 
 #[test]
@@ -397,7 +413,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-11-30T02:00:00Z")).unwrap();
     let nothing = observed(Prerequisites::default());
     let look = |backup: &KvsBackup, observed: &Observed, now: &str| {
-        let (status, event) = status::report(backup, observed, &plan(observed, backup), at(now));
+        let (status, event) = describe(backup, observed, &next_step(observed, backup), at(now));
         (status.says("Failed"), event.unwrap())
     };
     assert_eq!(look(&monday, &nothing, "2026-12-01T01:59:59Z").1.reason, "StoreMissing");
@@ -423,7 +439,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     let schedule = nightly("keep: {last: 2}");
     let mut backups =
         vec![of_day(27, "Complete"), of_day(28, "Complete"), of_day(29, "Failed"), of_day(30, "Complete")];
-    let plan = schedule::plan(&schedule, &backups, &[], now());
+    let plan = decide(&schedule, &backups, &[], now());
     let new = *plan.create.unwrap();
     assert_eq!(new.spec.replaces, ["nightly-202611280200-00000028", "nightly-202611270200-00000027"]);
     // The plan deletes only the failed backup, which a newer complete backup supersedes. It does not delete the backups
@@ -438,7 +454,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
         let mut all = backups.clone();
         all.retain(|backup| !backup.name_any().contains("1129"));
         all.push(night);
-        let plan = schedule::plan(&schedule, &all, &[], now());
+        let plan = decide(&schedule, &all, &[], now());
         let deleted: Vec<&str> = plan.delete.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(deleted, gone, "{end}");
     }
@@ -446,7 +462,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     // After the schedule's target changes, new backups don't replace the backups on the previous volume.
     backups[0].spec.target.persistent_volume_claim.claim_name = "former".into();
     assert_eq!(
-        schedule::plan(&schedule, &backups, &[], now()).create.unwrap().spec.replaces,
+        decide(&schedule, &backups, &[], now()).create.unwrap().spec.replaces,
         ["nightly-202611280200-00000028"]
     );
 }
@@ -462,7 +478,7 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     let mut schedule = nightly("keep: {last: 2}");
     let mut backups = vec![of_store(of_day(25, "Complete"), "old"), of_store(of_day(26, "Complete"), "old")];
     let replaced = |plan: &schedule::Plan| plan.status.conditions[1].status == "True";
-    let healthy = schedule::plan(&schedule, &backups, &[], at("2026-11-26T03:00:00Z"));
+    let healthy = decide(&schedule, &backups, &[], at("2026-11-26T03:00:00Z"));
     assert!(!replaced(&healthy));
 
     // The store was recreated without its data. The new store's first backup lists an old backup in `spec.replaces`.
@@ -471,18 +487,18 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
     let first = &mut backups[2];
     first.spec.replaces = vec!["nightly-202611250200-00000025".into()];
     first.status.as_mut().unwrap().kept = first.spec.replaces.clone();
-    let plan = schedule::plan(&schedule, &backups, &[], at("2026-11-27T03:00:00Z"));
+    let plan = decide(&schedule, &backups, &[], at("2026-11-27T03:00:00Z"));
     assert!(replaced(&plan) && plan.delete.is_empty(), "{:?}", plan.delete);
     let message = &plan.status.conditions[1].message;
     assert!(message.contains("2 backups") && message.contains("nightly-202611260200"), "{message}");
     let told = |plan: &schedule::Plan| plan.events.iter().any(|event| event.reason == "StoreReplaced");
     assert!(told(&plan));
     schedule.status = Some(plan.status);
-    assert!(!told(&schedule::plan(&schedule, &backups, &[], at("2026-11-27T03:00:01Z"))), "once");
+    assert!(!told(&decide(&schedule, &backups, &[], at("2026-11-27T03:00:01Z"))), "once");
 
     // Later backups of the new store replace each other. The backups of the old store are kept.
     backups.extend([28, 30].map(|day| of_store(of_day(day, "Complete"), "new")));
-    let plan = schedule::plan(&schedule, &backups, &[], now());
+    let plan = decide(&schedule, &backups, &[], now());
     let removed = ["nightly-202611280200-00000028", "nightly-202611270200-00000027"];
     assert_eq!(plan.create.unwrap().spec.replaces, removed);
 }
@@ -496,7 +512,7 @@ fn the_last_backup_before_a_flush_is_kept_even_if_the_store_fills_again() {
     };
     let mut schedule = nightly("keep: {last: 2}");
     let plan = |schedule: &KvsBackupSchedule, days: &[(u8, i64)]| {
-        schedule::plan(schedule, &days.iter().copied().map(with_keys).collect::<Vec<_>>(), &[], now())
+        decide(schedule, &days.iter().copied().map(with_keys).collect::<Vec<_>>(), &[], now())
     };
     let steady = plan(&schedule, &[(26, 5000), (27, 3000)]);
     assert_eq!(steady.create.unwrap().spec.replaces, ["nightly-202611260200-00000026"]);
@@ -518,7 +534,7 @@ fn a_backup_without_a_store_id_counts_until_its_job_finds_another_store() {
     let schedule = nightly("keep: {last: 2}");
     let mut backups = vec![of_day(27, "Complete"), of_day(28, "Complete"), of_store(of_day(30, "Complete"), "new")];
     let replaces = |backups: &[KvsBackup]| {
-        let plan = schedule::plan(&schedule, backups, &[], now());
+        let plan = decide(&schedule, backups, &[], now());
         (plan.create.unwrap().spec.replaces, plan.status.conditions[1].status.clone())
     };
     let [newer, oldest] = ["nightly-202611280200-00000028", "nightly-202611270200-00000027"].map(str::to_owned);
@@ -529,7 +545,7 @@ fn a_backup_without_a_store_id_counts_until_its_job_finds_another_store() {
 
 #[test]
 fn the_job_of_a_schedule_removes_only_backups_of_the_same_store() {
-    let made = schedule::plan(&nightly(""), &[], &[], now()).create.unwrap();
+    let made = decide(&nightly(""), &[], &[], now()).create.unwrap();
     let variables = |backup: &KvsBackup| {
         let job = job(backup, json!({}));
         let container = job.spec.unwrap().template.spec.unwrap().containers.remove(0);
@@ -550,7 +566,7 @@ fn a_bootstrap_backup_is_kept_until_it_is_restored() {
     let begins_with =
         |day: u8| support::store_with(&format!("{{bootstrap: {{backupRef: {{name: nightly-202611{day:02}0200}}}}}}"));
     let replaced = |store: KvsStore| {
-        let new = schedule::plan(&schedule, &backups, &[Arc::new(store)], now()).create.unwrap();
+        let new = decide(&schedule, &backups, &[Arc::new(store)], now()).create.unwrap();
         new.spec.replaces
     };
     let [newer, oldest] = ["nightly-202611280200-00000028", "nightly-202611270200-00000027"];
@@ -570,8 +586,7 @@ fn a_bootstrap_backup_still_supersedes_the_backups_that_it_replaced() {
     let mut newest = of_day(30, "Complete");
     newest.spec.replaces = vec!["nightly-202611280200-00000028".into()];
     let store = support::store_with("{bootstrap: {backupRef: {name: nightly-202611300200}}}");
-    let plan =
-        schedule::plan(&schedule, &[of_day(28, "Complete"), newest], &[Arc::new(store)], at("2026-11-30T03:00:00Z"));
+    let plan = decide(&schedule, &[of_day(28, "Complete"), newest], &[Arc::new(store)], at("2026-11-30T03:00:00Z"));
     let deleted: Vec<&str> = plan.delete.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(deleted, ["nightly-202611280200"], "its data was removed, so no store may be restored from it");
     assert!(plan.create.is_none(), "the backup for that time exists, although no status names it");
@@ -585,13 +600,13 @@ fn a_suspended_or_invalid_schedule_creates_no_backup_and_reports_the_reason() {
         ("timeZone: Europe/Atlantis", "ScheduleRefused"),
         ("timeZone: Asia/Kolkata", "Scheduled"),
     ] {
-        let plan = schedule::plan(&nightly(spec), &[], &[], now());
+        let plan = decide(&nightly(spec), &[], &[], now());
         assert_eq!(plan.status.conditions[0].reason, reason);
         assert_eq!(plan.create.is_some(), reason == "Scheduled", "{spec}");
     }
     let mut never = nightly("");
     never.spec.schedule = "0 0 30 2 *".into();
-    let plan = schedule::plan(&never, &[], &[], now());
+    let plan = decide(&never, &[], &[], now());
     assert!(plan.status.conditions[0].message.contains("spec.schedule"), "{:?}", plan.status.conditions);
     assert_eq!(plan.next, None);
 }
@@ -600,14 +615,14 @@ fn a_suspended_or_invalid_schedule_creates_no_backup_and_reports_the_reason() {
 fn a_schedule_that_makes_no_backups_is_not_healthy() {
     let healthy = |spec: &str, store: Option<&str>, backups: &[KvsBackup]| {
         let stores: Vec<_> = store.into_iter().map(|spec| Arc::new(serving(spec))).collect();
-        let conditions = schedule::plan(&nightly(spec), backups, &stores, at("2026-11-30T03:00:00Z")).status.conditions;
+        let conditions = decide(&nightly(spec), backups, &stores, at("2026-11-30T03:00:00Z")).status.conditions;
         let healthy = conditions.into_iter().find(|condition| condition.type_ == "Healthy").unwrap();
         assert_eq!(healthy.status == "True", healthy.reason == "AsExpected");
         (healthy.reason, healthy.message)
     };
     let ended = |day, observed: Observed| {
         let backup = KvsBackup { status: None, ..of_day(day, "Complete") };
-        KvsBackup { status: Some(status::report(&backup, &observed, &plan(&observed, &backup), now()).0), ..backup }
+        KvsBackup { status: Some(describe(&backup, &observed, &next_step(&observed, &backup), now()).0), ..backup }
     };
     let waiting = ended(30, observed(prerequisites(serving("{desiredState: Hibernated}"))));
     let failed = ended(29, observed(prerequisites(serving("{engine: sled}"))));
@@ -633,7 +648,7 @@ fn a_schedule_replaces_only_backups_in_its_own_bucket_and_labels_its_backups() {
         backup.spec.target = target(storage);
     }
     let store = Arc::new(serving("{commonMetadata: {labels: {team: shop}}}"));
-    let new = schedule::plan(&schedule, &backups, &[store], now()).create.unwrap();
+    let new = decide(&schedule, &backups, &[store], now()).create.unwrap();
     assert_eq!(new.spec.replaces, ["nightly-202611260200-00000026"]);
     assert_eq!(new.labels()["team"], "shop");
     assert_eq!(json!(new.spec.target), json!({"objectStorage": {"bucket": "shop", "serviceAccountName": "s3"}}));

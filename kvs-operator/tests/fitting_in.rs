@@ -6,16 +6,16 @@ use std::sync::LazyLock;
 use crate::support;
 
 use kvs_operator::crd::{KvsStore, definitions_yaml};
-use kvs_operator::store::build::{ManagedKind, Manifest, build};
+use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::{KnownKinds, Observed};
 use kvs_operator::store::validate::validate;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use support::{settings, stateful_set, store_with, valid};
+use support::{decisions, settings, stateful_set, store_with, valid};
 
 fn manifests(spec: &str) -> Vec<Manifest> {
     let kinds = KnownKinds { certificates: true, pod_monitors: true };
-    build(&valid(&store_with(spec)), &Observed { kinds, ..Observed::default() })
+    decisions::manifests(&valid(&store_with(spec)), &Observed { kinds, ..Observed::default() })
 }
 
 fn pod(store: &KvsStore) -> Value {

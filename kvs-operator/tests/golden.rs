@@ -5,12 +5,12 @@
 //! changelog, because upgrading the operator will restart every pod.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
-use crate::support;
+use crate::support::{self, decisions};
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kvs_operator::store::build::{ManagedKind, Manifest, build};
+use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::{KnownKinds, Observed};
 
 /// The directory that contains the golden test cases.
@@ -57,7 +57,7 @@ fn manifests_match_their_golden_files() {
         let case = directory.file_name().unwrap().to_string_lossy().into_owned();
         let store = support::store(&fs::read_to_string(directory.join("store.yaml")).unwrap());
         let valid = support::valid(&store);
-        let manifests = build(&valid, &Observed { kinds: kinds(&case), ..Observed::default() });
+        let manifests = decisions::manifests(&valid, &Observed { kinds: kinds(&case), ..Observed::default() });
         let mut made: Vec<String> = manifests.iter().map(|manifest| file_name(manifest).to_owned()).collect();
         made.sort();
         assert!(made.len() >= 5, "{case}: a new store needs every object");

@@ -5,14 +5,13 @@ use crate::support;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::ResourceExt;
 use kvs_operator::store::group::Group;
 use kvs_operator::store::member_poller::Reports;
 use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
-use kvs_operator::store::restarts::next_restart;
 use kvs_operator::store::validate::ValidStore;
 use serde_json::json;
+use support::decisions::pod_to_replace;
 use support::{stateful_set, store_with, valid};
 
 fn wanted(spec: &str) -> ValidStore {
@@ -20,7 +19,7 @@ fn wanted(spec: &str) -> ValidStore {
 }
 
 /// The leader's report of a group with these members.
-fn group(leader: u8, members: &[u8], missing_entries: u64) -> Option<Group> {
+pub(crate) fn group(leader: u8, members: &[u8], missing_entries: u64) -> Option<Group> {
     let address = |ordinal: u8| format!("orders-{ordinal}.orders-peers.shop.svc:4001");
     let member = |ordinal: &u8| json!({"address": address(*ordinal), "votes": true, "missingEntries": missing_entries});
     let members: Vec<_> = members.iter().map(member).collect();
@@ -97,11 +96,11 @@ fn the_first_member_serves_until_the_others_have_started() {
     let mut pods = vec![pod(0, "old", true), pod(1, "new", false), pod(2, "new", false)];
     pods[2].status = None;
     let mut observed = Observed { stateful_set: Some(set), pods, ..Observed::default() };
-    assert_eq!(next_restart(&store, &observed), None, "a pod has no node yet");
+    assert_eq!(pod_to_replace(&store, &observed), None, "a pod has no node yet");
     let undone = ValidStore { members: 3, group: Some(1), ..wanted("{replicas: 1}") };
-    assert_eq!(next_restart(&undone, &observed).map(ResourceExt::name_any).as_deref(), Some("orders-0"));
+    assert_eq!(pod_to_replace(&undone, &observed).as_deref(), Some("orders-0"));
     observed.pods[2] = pod(2, "new", false);
-    assert_eq!(next_restart(&store, &observed).map(ResourceExt::name_any).as_deref(), Some("orders-0"));
+    assert_eq!(pod_to_replace(&store, &observed).as_deref(), Some("orders-0"));
 }
 
 #[test]
@@ -126,7 +125,7 @@ fn leftover_pvcs_determine_the_initial_group_or_block_scaling() {
     assert_eq!(world.apply("{replicas: 3}"), (3, 3));
 }
 
-fn pod(ordinal: u8, revision: &str, is_ready: bool) -> Pod {
+pub(crate) fn pod(ordinal: u8, revision: &str, is_ready: bool) -> Pod {
     let ready = if is_ready { "True" } else { "False" };
     let pod = json!({
         "metadata": {"name": format!("orders-{ordinal}"), "labels": {"controller-revision-hash": revision}},
@@ -149,13 +148,15 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
         let pods = (0..).zip(pods).map(|(ordinal, (revision, is_ready))| pod(ordinal, revision, is_ready)).collect();
         let reports = Reports { group, ..Reports::default() };
         let observed = Observed { stateful_set: Some(set.clone()), pods, reports, ..Observed::default() };
-        next_restart(store, &observed).map(ResourceExt::name_any)
+        pod_to_replace(store, &observed)
     };
     let (old, new) = (("old", true), ("new", true));
     let all = [0, 1, 2];
     assert_eq!(next(&store, [old, old, old], group(0, &all, 0)).as_deref(), Some("orders-1"));
     assert_eq!(next(&store, [old, ("new", false), old], group(0, &all, 0)), None, "a pod is starting");
     assert_eq!(next(&store, [old, new, old], group(0, &all, 5_000)), None, "a member lags behind");
+    let unready = next(&store, [old, old, ("old", false)], group(0, &all, 5_000));
+    assert_eq!(unready.as_deref(), Some("orders-2"), "the majority serves without this pod");
     let with_a_lost_node = group(0, &all, 0).map(|group| Group { spare_members: Some(0), ..group });
     assert_eq!(next(&store, [old, old, old], with_a_lost_node), None, "a member does not respond");
     assert_eq!(next(&store, [old, new, old], group(0, &all, 5)).as_deref(), Some("orders-2"));

@@ -9,15 +9,16 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kvs_operator::crd::DisruptionBudget;
-use kvs_operator::store::build::{ManagedKind, build, server_image};
+use kvs_operator::store::build::{ManagedKind, server_image};
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, ValidStore, validate};
 use serde::de::DeserializeOwned;
-use support::{stateful_set, store_with, valid};
+use support::{decisions, stateful_set, store_with, valid};
 
 /// The store's managed resource of this kind, if it has one.
 fn object<K: DeserializeOwned>(store: &ValidStore, kind: ManagedKind) -> Option<K> {
-    let manifest = build(store, &Observed::default()).into_iter().find(|manifest| manifest.kind == kind)?;
+    let manifest =
+        decisions::manifests(store, &Observed::default()).into_iter().find(|manifest| manifest.kind == kind)?;
     Some(serde_json::from_value(manifest.body).unwrap())
 }
 

@@ -6,19 +6,21 @@ use crate::support;
 use std::sync::{Arc, Mutex};
 
 use kvs_operator::crd::KvsStore;
+use kvs_operator::error::Error;
 use kvs_operator::runtime::cluster::Cluster;
 use kvs_operator::runtime::reconciler::Reconcile as _;
 use kvs_operator::store::StoreReconciler;
 use kvs_operator::store::member_poller::MemberPoller;
 use kvs_operator::store::observe::Observer;
 use kvs_operator::telemetry::metrics::Metrics;
-use serde_json::json;
+use serde_json::{Value, json};
 use support::api_server::ApiServer;
 use support::store_with;
 use tokio::sync::watch;
 
 pub(crate) const STORE: &str = "/apis/kvs.aryavarth.io/v1alpha1/namespaces/shop/kvsstores/orders";
 pub(crate) const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";
+const PODS: &str = "/api/v1/namespaces/shop/pods";
 const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
 /// The maximum number of requests in a reconcile that changes nothing: four reads for the store's pods and data, and a
 /// read and a dry run for each object.
@@ -40,14 +42,72 @@ pub(crate) fn reconciler(client: kube::Client) -> StoreReconciler {
     }
 }
 
+/// A condition of the object at `path`.
+pub(crate) fn condition(server: &ApiServer, path: &str, name: &str) -> Value {
+    let object = server.get(path).unwrap();
+    object["status"]["conditions"].as_array().unwrap().iter().find(|found| found["type"] == name).unwrap().clone()
+}
+
+/// A cluster with one store.
+struct Fixture {
+    server: Arc<ApiServer>,
+    reconciler: StoreReconciler,
+}
+
+impl Fixture {
+    fn new(spec: &str) -> Self {
+        let (server, client) = ApiServer::start();
+        server.put(STORE, json!(store_with(spec)));
+        Self { server, reconciler: reconciler(client) }
+    }
+
+    /// Three members during a rollout to the revision `new`. Two are ready with the revision `old`. The pod
+    /// `orders-2` has `revision`, and can't pull its image. The pods have no address, so they are not polled.
+    async fn with_failing_pod(revision: &str) -> Self {
+        let fixture = Self::new("{replicas: 3}");
+        fixture.reconcile().await.unwrap();
+        fixture.server.edit(SET, |set| set["status"] = json!({"replicas": 3, "updateRevision": "new"}));
+
+        let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
+        let container = json!({"name": "kvs-server", "state": {"waiting": {"reason": "ImagePullBackOff"}}});
+        let failing = json!({"phase": "Pending", "containerStatuses": [container]});
+        for (name, revision, status) in
+            [("orders-0", "old", &ready), ("orders-1", "old", &ready), ("orders-2", revision, &failing)]
+        {
+            let metadata = json!({"name": name, "labels": {"controller-revision-hash": revision}});
+            let pod = json!({"metadata": metadata, "spec": fixture.template()["spec"], "status": status});
+            fixture.server.put(&format!("{PODS}/{name}"), pod);
+        }
+        fixture
+    }
+
+    /// Stores the Secret that the first reconcile created. The API server in memory only records such a call.
+    fn store_members_secret(&self) {
+        let secret = self.server.calls().into_iter().find(|call| call.object == "shop/secrets").unwrap().body;
+        let path = format!("/api/v1/namespaces/shop/secrets/{}", secret["metadata"]["name"].as_str().unwrap());
+        self.server.put(&path, secret);
+    }
+
+    fn template(&self) -> Value {
+        self.server.get(SET).unwrap()["spec"]["template"].take()
+    }
+
+    fn has_pod(&self, name: &str) -> bool {
+        self.server.get(&format!("{PODS}/{name}")).is_some()
+    }
+
+    async fn reconcile(&self) -> Result<(), Error> {
+        let store: KvsStore = serde_json::from_value(self.server.get(STORE).unwrap()).unwrap();
+        Box::pin(self.reconciler.reconcile(&store, 0)).await.map(drop)
+    }
+}
+
 #[tokio::test]
 async fn reconciling_an_unchanged_store_writes_nothing() {
-    let (server, client) = ApiServer::start();
-    let reconciler = reconciler(client);
-    server.put(STORE, json!(store_with("{storage: {size: 1Gi}}")));
+    let fixture = Fixture::new("{storage: {size: 1Gi}}");
+    let server = &fixture.server;
     let reconcile = async || {
-        let store: KvsStore = serde_json::from_value(server.get(STORE).unwrap()).unwrap();
-        reconciler.reconcile(&store, 0).await.unwrap();
+        fixture.reconcile().await.unwrap();
         server.writes()
     };
     let created = reconcile().await;
@@ -71,7 +131,7 @@ async fn reconciling_an_unchanged_store_writes_nothing() {
     let requests = server.requests();
     assert!(requests <= MAX_REQUESTS, "{requests} requests");
 
-    let restarted_at = |set: &mut serde_json::Value| {
+    let restarted_at = |set: &mut Value| {
         set["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"].take()
     };
     server.edit(SET, |set| {
@@ -89,4 +149,46 @@ async fn reconciling_an_unchanged_store_writes_nothing() {
     assert!(grown.contains(&"merge persistentvolumeclaims/data-orders-0".to_owned()), "{grown:?}");
     assert!(!grown.iter().any(|write| write.contains("statefulsets")), "{grown:?}");
     assert_eq!(reconcile().await, [""; 0], "the expansion waits for the CSI driver");
+}
+
+#[tokio::test]
+async fn a_missing_members_secret_degrades_the_store_and_stops_its_rollout() {
+    let fixture = Fixture::with_failing_pod("old").await;
+    fixture.reconcile().await.unwrap();
+    assert_eq!(condition(&fixture.server, STORE, "Degraded")["reason"], "MembersSecretMissing");
+    assert!(fixture.has_pod("orders-2"));
+
+    fixture.store_members_secret();
+    fixture.reconcile().await.unwrap();
+    assert!(!fixture.has_pod("orders-2"));
+}
+
+#[tokio::test]
+async fn a_failing_template_is_replaced_by_the_working_one_and_the_status_shows_its_image() {
+    let fixture = Fixture::with_failing_pod("new").await;
+    fixture.store_members_secret();
+    let mut working = fixture.template();
+    working["spec"]["containers"][0]["image"] = json!("kvs-server:working");
+    let revision = json!({"metadata": {"name": "old"}, "revision": 1, "data": {"spec": {"template": working}}});
+    fixture.server.put("/apis/apps/v1/namespaces/shop/controllerrevisions/old", revision);
+
+    fixture.reconcile().await.unwrap();
+    assert_eq!(fixture.template(), working);
+    assert_eq!(fixture.server.get(STORE).unwrap()["status"]["image"], "kvs-server:working");
+    assert!(["orders-0", "orders-1", "orders-2"].iter().all(|name| fixture.has_pod(name)));
+}
+
+#[tokio::test]
+async fn a_refused_secret_is_reported_and_no_pod_starts() {
+    for (spec, has_service) in
+        [("{auth: {mode: Token, generateToken: true}}", true), ("{shards: 1, image: 'kvs-server:0.7.0'}", false)]
+    {
+        let fixture = Fixture::new(spec);
+        fixture.server.refuse(|call| (call.object == "shop/secrets").then_some(403));
+
+        assert!(fixture.reconcile().await.unwrap_err().is_refusal(), "{spec}");
+        assert_eq!(condition(&fixture.server, STORE, "Degraded")["reason"], "ApplyRefused", "{spec}");
+        assert_eq!(fixture.server.get("/api/v1/namespaces/shop/services/orders").is_some(), has_service, "{spec}");
+        assert_eq!(fixture.server.get(SET), None, "{spec}");
+    }
 }

@@ -14,16 +14,16 @@ use kvs_operator::store::build::ManagedKind;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::restore::BootstrapSource;
 use kvs_operator::store::secrets::{Certificate, Secrets};
-use kvs_operator::store::status::{Report, StatusInput, change_events, report};
+use kvs_operator::store::status::{Report, StatusInput, change_events};
 use kvs_operator::store::validate::validate;
 use kvs_operator::store::volumes::VolumeExpansion;
 use kvs_operator::telemetry::stores::StoreState;
-use support::{settings, store_with};
+use support::{decisions, settings, store_with};
 
 /// Builds the status of a store with these existing objects.
 fn reported(store: &KvsStore, observed: &Observed, outcome: &Outcome, second: i64) -> Report {
     let validation = validate(store, &settings());
-    report(&StatusInput {
+    decisions::describe(&StatusInput {
         store,
         observed,
         validation: validation.as_ref().map_err(Vec::as_slice),

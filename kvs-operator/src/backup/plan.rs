@@ -34,14 +34,24 @@ pub struct Observed {
 }
 
 /// The state that supplements [`Observed`].
+#[doc(hidden)]
 #[derive(Debug, Default)]
-pub(super) struct Evidence {
+pub struct Evidence {
     /// Why the target is unusable. Read only while there is no Job.
     pub(super) target_problem: Option<Problem>,
     /// The Job's pods. Not read while the first attempt is running.
     pub(super) pods: Vec<Pod>,
     /// The condition reason for the failure of the last attempt, if that failure has its own.
     pub(super) failure_reason: Option<&'static str>,
+}
+
+/// The input of the decisions about a backup. Add a new fact to `Evidence`, because `Observed` is released.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Facts<'a> {
+    pub backup: &'a KvsBackup,
+    pub observed: &'a Observed,
+    pub evidence: &'a Evidence,
 }
 
 /// The result of a Job's pods.
@@ -80,14 +90,21 @@ pub enum Step {
     Start(Box<Job>),
 }
 
-/// Decides the next step.
+/// Decides the next step. Unlike the operator, this function assumes that the Secrets of a bucket are usable.
 #[must_use]
 pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
-    plan_with(observed, &Evidence::default(), backup)
+    let lacks_claim = observed.prerequisites.as_ref().is_some_and(|prerequisites| !prerequisites.has_claim);
+    let claim = &backup.spec.target.persistent_volume_claim.claim_name;
+    let evidence =
+        Evidence { target_problem: lacks_claim.then(|| target::claim_missing(claim)), ..Evidence::default() };
+    next_step(Facts { backup, observed, evidence: &evidence })
 }
 
-/// Like [`plan`], with the problem of the target.
-pub(super) fn plan_with(observed: &Observed, evidence: &Evidence, backup: &KvsBackup) -> Step {
+/// Decides whether the backup starts, waits or fails.
+#[doc(hidden)]
+#[must_use]
+pub fn next_step(facts: Facts<'_>) -> Step {
+    let Facts { backup, observed, evidence } = facts;
     match (&observed.job, &observed.prerequisites) {
         _ if backup.is_final() => Step::Nothing,
         (Some(job), _) if !job::belongs_to(job, backup) => {
@@ -108,7 +125,7 @@ pub(super) fn plan_with(observed: &Observed, evidence: &Evidence, backup: &KvsBa
 
 /// Builds the Job if all prerequisites exist.
 fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup) -> Result<Job, Problem> {
-    let Prerequisites { store, has_claim, secrets } = prerequisites;
+    let Prerequisites { store, has_claim: _, secrets } = prerequisites;
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
@@ -120,9 +137,6 @@ fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup)
     let name = store.name_any();
     if let Some(problem) = store_kind_problem(store).or_else(|| evidence.target_problem.clone()) {
         return Err(problem);
-    }
-    if !has_claim {
-        return Err(target::claim_missing(&backup.spec.target.persistent_volume_claim.claim_name));
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
         // The store is waiting to be restored from this backup, but making the backup needs a running store. To break

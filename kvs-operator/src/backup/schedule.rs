@@ -51,21 +51,30 @@ pub struct Plan {
     pub next: Option<Timestamp>,
 }
 
-/// Decides which backups to create and delete. `backups` contains the backups with the schedule's label, and `stores`
-/// contains all stores. Both lists can be in any order.
-#[must_use]
-pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
-    plan_with(schedule, backups, stores, None, now)
+/// The input of the decision about a schedule. Both lists can be in any order.
+#[doc(hidden)]
+pub struct Facts<'a> {
+    pub schedule: &'a KvsBackupSchedule,
+    /// The backups with the schedule's label.
+    pub backups: &'a [KvsBackup],
+    /// All stores.
+    pub stores: &'a [Arc<KvsStore>],
+    /// Why the schedule's target is unusable.
+    pub target_problem: Option<Problem>,
 }
 
-/// Like [`plan`], with the problem of the schedule's target.
-pub(super) fn plan_with(
-    schedule: &KvsBackupSchedule,
-    backups: &[KvsBackup],
-    stores: &[Arc<KvsStore>],
-    target_problem: Option<Problem>,
-    now: Timestamp,
-) -> Plan {
+/// Decides which backups to create and delete. `backups` contains the backups with the schedule's label, and `stores`
+/// contains all stores. Both lists can be in any order. Unlike the operator, this function assumes a usable target.
+#[must_use]
+pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
+    decide(Facts { schedule, backups, stores, target_problem: None }, now)
+}
+
+/// Decides which backups to create and delete, and builds the status.
+#[doc(hidden)]
+#[must_use]
+pub fn decide(facts: Facts<'_>, now: Timestamp) -> Plan {
+    let Facts { schedule, backups, stores, target_problem } = facts;
     let spec = &schedule.spec;
     let is_own =
         |store: &&KvsStore| store.namespace() == schedule.namespace() && store.name_any() == spec.store_ref.name;

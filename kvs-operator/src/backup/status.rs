@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use kvs_protocol::backup_record::BackupReport;
 use kvs_resources::reasons;
 
-use super::plan::{Evidence, Observed, PodResult, Step};
+use super::plan::{Evidence, Facts, Observed, PodResult, Step};
 use super::report::Report;
 use super::{job, pods};
 use crate::crd::{KvsBackup, KvsBackupStatus};
@@ -43,7 +43,8 @@ enum State<'a> {
     Failed(&'static str, String),
 }
 
-/// Builds the status. `step` is the last step that was carried out.
+/// Builds the status. `step` is the last step that was carried out. Unlike the operator, this function does not have
+/// the Job's pods, so it reports no number of keys and only a general reason for a failure.
 #[must_use]
 pub fn report(
     backup: &KvsBackup,
@@ -51,28 +52,27 @@ pub fn report(
     step: &Step,
     now: Timestamp,
 ) -> (KvsBackupStatus, Option<Event>) {
-    report_with(backup, observed, &Evidence::default(), step, now)
+    describe(Facts { backup, observed, evidence: &Evidence::default() }, step, now)
 }
 
-/// Like [`report`], with the Job's pods and the reason for their failure.
-pub(super) fn report_with(
-    backup: &KvsBackup,
-    observed: &Observed,
-    evidence: &Evidence,
-    step: &Step,
-    now: Timestamp,
-) -> (KvsBackupStatus, Option<Event>) {
+/// Builds the status after `step`, and the event for its change.
+#[doc(hidden)]
+#[must_use]
+pub fn describe(facts: Facts<'_>, step: &Step, now: Timestamp) -> (KvsBackupStatus, Option<Event>) {
+    let Facts { backup, observed, evidence } = facts;
     let previous = backup.status.clone().unwrap_or_default();
     if previous.is_final() {
         return (previous, None);
     }
+
     let mut status = KvsBackupStatus { completed_at: None, ..previous.clone() };
     // If the step is `Wait` although a Job exists, that Job belongs to another owner. Ignore its start time.
     if let Some(job) = observed.job.as_ref().filter(|job| !matches!(step, Step::Wait(_)) && !job::is_search(job)) {
         status.started_at = status.started_at.or(job.creation_timestamp().map(|time| time.0.to_string()));
     }
+
     let not_failed = ConditionValue::no("NotFailed", "the backup has not failed");
-    let (complete, failed) = match state(backup, observed, evidence, step, now) {
+    let (complete, failed) = match state(facts, step, now) {
         State::Unchanged => return (previous, None),
         State::InProgress(complete) => (complete, not_failed),
         State::Unreported(complete) => {
@@ -96,19 +96,15 @@ pub(super) fn report_with(
             (ConditionValue::no(reason, &message).warn(), ConditionValue::yes(reason, message))
         }
     };
+
     let mut conditions = Conditions::new(&previous.conditions, backup.metadata.generation, now);
     conditions.set(reasons::COMPLETE, complete);
     conditions.set(reasons::FAILED, failed);
     (KvsBackupStatus { conditions: conditions.list, ..status }, conditions.events.pop())
 }
 
-fn state<'a>(
-    backup: &KvsBackup,
-    observed: &'a Observed,
-    evidence: &Evidence,
-    step: &Step,
-    now: Timestamp,
-) -> State<'a> {
+fn state<'a>(facts: Facts<'a>, step: &Step, now: Timestamp) -> State<'a> {
+    let Facts { backup, observed, evidence } = facts;
     let running = |message: String| State::InProgress(ConditionValue::no("Running", message).inform(Trigger::Changed));
     let delayed = |reason, message: String| State::InProgress(ConditionValue::no(reason, message).warn());
     match step {
@@ -241,7 +237,8 @@ mod tests {
         let observed = Observed { job: serde_json::from_value(job).unwrap(), pod_result, prerequisites: None };
         let stuck = Evidence { pods: vec![pod], failure_reason: Some("AccessDenied"), target_problem: None };
         let evidence = if is_stuck { stuck } else { Evidence::default() };
-        report_with(&backup, &observed, &evidence, &Step::Nothing, Timestamp::UNIX_EPOCH).0
+        let facts = Facts { backup: &backup, observed: &observed, evidence: &evidence };
+        describe(facts, &Step::Nothing, Timestamp::UNIX_EPOCH).0
     }
 
     #[test]

@@ -21,10 +21,10 @@ use kube::api::DynamicObject;
 
 pub use outcome::{Change, How, NameConflict, Outcome, Owner};
 
-use super::build::{ManagedKind, Manifest, build_with};
-use super::evidence::Evidence;
+use super::build::{ManagedKind, Manifest, manifests};
+use super::facts::{Evidence, Facts};
 use super::observe::Observed;
-use super::restarts::next_restart_with;
+use super::restarts::pod_to_replace;
 use super::validate::ValidStore;
 use super::volumes::{self, VolumeExpansion};
 use super::{claim_metadata, members_secret, restore_mark};
@@ -35,30 +35,40 @@ use crate::problem::Effect;
 use crate::runtime::cluster::{Cluster, Mode, Objects};
 
 /// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. If the store is
-/// paused, this function writes nothing and only returns the pending changes.
+/// paused, this function writes nothing and only returns the pending changes. Unlike the operator, it has only
+/// the leader's report, and not the views of all members.
 pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observed) -> Outcome {
-    apply_with(cluster, store, observed, &Evidence::default()).await
+    let applied = write_objects(cluster, Facts { valid: store, observed, evidence: &Evidence::default() }).await;
+    *observed = applied.objects;
+    applied.outcome
 }
 
-/// Like [`apply`], with the views of all members.
-pub(super) async fn apply_with(
-    cluster: &Cluster,
-    store: &ValidStore,
-    observed: &mut Observed,
-    evidence: &Evidence,
-) -> Outcome {
-    let mut applier = Applier { cluster, store, observed, evidence, outcome: Outcome::default() };
-    if let Err(error) = applier.apply_all().await {
-        applier.outcome.failure.get_or_insert(error);
-    }
-    applier.outcome
+/// The result of [`write_objects`].
+#[doc(hidden)]
+pub struct Applied {
+    /// The observed objects, with the StatefulSet and the PVCs as they were written.
+    pub objects: Observed,
+    /// The changes, conflicts and failures.
+    pub outcome: Outcome,
 }
 
-/// The state of one call of [`apply`].
+/// Makes the objects of a store match its spec. For a paused store, only lists the pending changes.
+#[doc(hidden)]
+pub async fn write_objects(cluster: &Cluster, facts: Facts<'_>) -> Applied {
+    let Facts { valid: store, observed, evidence } = facts;
+    let mut applier = Applier { cluster, store, observed: observed.clone(), evidence, outcome: Outcome::default() };
+
+    let result = applier.apply_all().await;
+    applier.outcome.keep_first_failure(result);
+    Applied { objects: applier.observed, outcome: applier.outcome }
+}
+
+/// The state of one call of [`write_objects`].
 struct Applier<'a> {
     cluster: &'a Cluster,
     store: &'a ValidStore,
-    observed: &'a mut Observed,
+    /// The objects after the writes so far.
+    observed: Observed,
     evidence: &'a Evidence,
     outcome: Outcome,
 }
@@ -66,7 +76,7 @@ struct Applier<'a> {
 impl Applier<'_> {
     async fn apply_all(&mut self) -> Result<(), Error> {
         let store = self.store;
-        let mut manifests = build_with(store, self.observed, self.evidence.fallback.as_ref());
+        let mut manifests = manifests(self.facts());
         let mut found = Vec::new();
         for manifest in &mut manifests {
             let live = match self.objects(manifest.kind).get(&manifest.name).await {
@@ -88,7 +98,7 @@ impl Applier<'_> {
                 None => found.push((&*manifest, live)),
             }
         }
-        if self.outcome.conflicts.iter().any(NameConflict::blocks) {
+        if self.outcome.is_blocked() {
             return Ok(());
         }
         // Before the configuration changes, check that the API server accepts its pod template.
@@ -126,7 +136,7 @@ impl Applier<'_> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
         }
-        let Some(pod) = next_restart_with(self.store, self.observed, self.evidence) else { return Ok(()) };
+        let Some(pod) = pod_to_replace(self.facts()) else { return Ok(()) };
         if !self.store.is_paused() {
             self.cluster.objects::<Pod>(&self.store.namespace).delete(&pod.name_any(), pod.uid()).await?;
         }
@@ -178,7 +188,7 @@ impl Applier<'_> {
 
     /// Patches the labels, the owner reference, the annotations and the size of the members' PVCs.
     async fn update_claims(&mut self) -> Result<(), Error> {
-        let Observed { claims, stateful_set, pods, source, .. } = &mut *self.observed;
+        let Observed { claims, stateful_set, pods, source, .. } = &mut self.observed;
         let restored = source.restored(stateful_set.as_ref(), pods);
         let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);
         for claim in claims {
@@ -230,6 +240,10 @@ impl Applier<'_> {
             ManagedKind::ConfigMap => lacks_something || (is_rollout_paused && observed.stateful_set.is_some()),
             _ => false,
         }
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        Facts { valid: self.store, observed: &self.observed, evidence: self.evidence }
     }
 
     fn objects(&self, kind: ManagedKind) -> Objects<DynamicObject> {

@@ -9,10 +9,9 @@ use futures::future;
 use k8s_openapi::api::core::v1::Secret;
 use kvs_resources::reasons;
 
-use super::evidence::Evidence;
+use super::facts::Facts;
 use super::hand_over;
 use super::member_poller::poll_stopping;
-use super::observe::Observed;
 use super::part::Part;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
@@ -27,11 +26,10 @@ use deployment::Archiver;
 pub(super) async fn reconcile(
     cluster: &Cluster,
     store: &KvsStore,
-    valid: &ValidStore,
-    observed: &Observed,
-    evidence: &Evidence,
+    facts: Facts<'_>,
     has_pods: bool,
 ) -> Result<Part, Error> {
+    let Facts { valid, observed, evidence } = facts;
     let has_archive = valid.spec.archive.is_some();
     // A store that has had an archive stays a group.
     if valid.spec.shard_of.is_some() || !has_archive && valid.group.is_none() {

@@ -33,7 +33,7 @@ pub use server_image::server_image;
 
 use server_image::{Defaults, RESTARTED_AT};
 
-use super::fallback::Fallback;
+use super::facts::{Evidence, Facts};
 use super::observe::Observed;
 use super::shards;
 use super::validate::ValidStore;
@@ -129,14 +129,17 @@ impl Manifest {
 }
 
 /// The manifests of a store, in the order in which they are applied. The StatefulSet is last, because its pods need all
-/// other objects.
+/// other objects. Unlike the operator, this function never falls back to an earlier pod template.
 #[must_use]
 pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
-    build_with(store, observed, None)
+    manifests(Facts { valid: store, observed, evidence: &Evidence::default() })
 }
 
-/// Like [`build`], with the pod template to use while the new one fails.
-pub(super) fn build_with(store: &ValidStore, observed: &Observed, fallback: Option<&Fallback>) -> Vec<Manifest> {
+/// Builds the manifests of a store, in the order in which they are applied.
+#[doc(hidden)]
+#[must_use]
+pub fn manifests(facts: Facts<'_>) -> Vec<Manifest> {
+    let Facts { valid: store, observed, evidence } = facts;
     let live = observed.stateful_set.as_ref();
     let mut set = server_image::choose(store, observed, |store, Defaults { placement, restore_inherits }| {
         let config_hash = config_hash::of(&store.config, live);
@@ -146,7 +149,10 @@ pub(super) fn build_with(store: &ValidStore, observed: &Observed, fallback: Opti
         observed.source.add_to(of_restore, &mut set, live, &observed.pods);
         set
     });
-    fallback.into_iter().for_each(|fallback| fallback.apply_to(&mut set, live));
+    if let Some(fallback) = &evidence.fallback {
+        fallback.apply_to(&mut set, live);
+    }
+
     let optional = [
         network_policy::build(store).map(|policy| Manifest::new(ManagedKind::NetworkPolicy, &policy)),
         addons::disruption_budget(store).map(|budget| Manifest::new(ManagedKind::PodDisruptionBudget, &budget)),

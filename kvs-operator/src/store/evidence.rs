@@ -34,7 +34,7 @@ const CHECKS: [Duration; 4] = [ELECTION_DEADLINE, CAUSE_DEADLINE, Duration::from
 
 /// The evidence about one store.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Evidence {
+pub struct Evidence {
     /// The view of each member that responds, ready or not, by the name of its pod.
     pub(super) views: BTreeMap<String, View>,
     /// The pods of a replicated store whose server responds, but is still opening its data.
@@ -54,6 +54,16 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// The evidence that follows from the objects and the members' views, without a further request.
+    #[must_use]
+    pub fn new(valid: &ValidStore, observed: &Observed, views: BTreeMap<String, View>) -> Self {
+        let counted = observed.stateful_set.as_ref().and_then(|set| set.status.as_ref()?.ready_replicas).unwrap_or(0);
+        let ready = observed.pods.iter().filter(|pod| is_ready(pod)).count();
+        let is_whole = (ready, counted) == (valid.members.into(), valid.members.into())
+            && views.values().all(|view| view.has_leader() && view.unreachable.is_empty());
+        Self { views, is_whole, ..Self::default() }
+    }
+
     /// Collects the evidence. The members' views are those that `observer` polled for `observed`.
     pub(super) async fn collect(
         observer: &Observer,
@@ -62,12 +72,9 @@ impl Evidence {
         observed: &Observed,
     ) -> Result<Self, Error> {
         let (views, opening) = observer.poller.views(store);
-        let mut evidence = Self { views, opening, ..Self::default() };
+        let mut evidence = Self { opening, ..Self::new(valid, observed, views) };
+
         let set = observed.stateful_set.as_ref();
-        let counted = set.and_then(|set| set.status.as_ref()?.ready_replicas).unwrap_or(0);
-        let ready = observed.pods.iter().filter(|pod| is_ready(pod)).count();
-        evidence.is_whole = (ready, counted) == (valid.members.into(), valid.members.into())
-            && evidence.views.values().all(|view| view.has_leader() && view.unreachable.is_empty());
         let pods = observed.pods.iter();
         let pods: Vec<_> =
             pods.map(|pod| (pod.uid(), has_started(pod), pod.metadata.deletion_timestamp.is_some())).collect();
@@ -75,6 +82,7 @@ impl Evidence {
         let state = (versions, pods, evidence.has_leader(), evidence.is_whole);
         let stopwatch = observer.poller.stopwatch();
         evidence.unchanged_for = stopwatch.time_in(ObjectRef::from_obj(store), state, time_already_reported(store));
+
         if valid.is_running() && evidence.unchanged_for >= CAUSE_DEADLINE {
             evidence.warnings = warnings(&observer.cluster, valid, observed).await?;
         }

@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::evidence::{CAUSE_DEADLINE, Evidence};
+use super::facts::Facts;
 use super::group::{MEMBERS_FLAG, View};
 use super::observe::Observed;
 use super::validate::{Settings, ValidStore, validate};
@@ -76,6 +77,10 @@ impl World {
         world.observed.reports.group = leader.map(|leader| world.view(leader).group.clone());
         world.observed.reports.is_serving = leader.is_some();
         world
+    }
+
+    pub(super) fn facts(&self) -> Facts<'_> {
+        Facts { valid: &self.valid, observed: &self.observed, evidence: &self.evidence }
     }
 
     /// Sets the view of a member to that of a voter without a leader, changed by `fields`.

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kvs_protocol::hand_over::{Following, MAX_STANDBY_LAG_MS};
 use kvs_resources::reasons;
 
-use super::evidence::Evidence;
+use super::facts::{Evidence, Facts};
 use super::member_poller::poll_standby;
 use super::observe::Observed;
 use super::part::{Part, RETRY};
@@ -32,13 +32,8 @@ pub(super) fn standby_name<'a>(store: &'a ValidStore, observed: &Observed) -> Op
 }
 
 /// Also returns `status.followedUntil`.
-pub(super) async fn reconcile(
-    cluster: &Cluster,
-    store: &KvsStore,
-    valid: &ValidStore,
-    observed: &Observed,
-    evidence: &Evidence,
-) -> (Part, Option<String>) {
+pub(super) async fn reconcile(cluster: &Cluster, store: &KvsStore, facts: Facts<'_>) -> (Part, Option<String>) {
+    let Facts { valid, observed, evidence } = facts;
     let Some(name) = standby_name(valid, observed).filter(|_| valid.is_running()) else {
         return (Part { fault: sealed(evidence), ..Part::default() }, None);
     };

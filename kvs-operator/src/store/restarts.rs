@@ -16,7 +16,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kvs_protocol::status::Cause;
 
-use super::evidence::Evidence;
+use super::facts::{Evidence, Facts};
 use super::fallback::Fallback;
 use super::group::{Group, View, is_replicated, pod_at};
 use super::observe::Observed;
@@ -32,15 +32,17 @@ use crate::problem::Effect;
 /// has only the leader's report, so it never chooses a running member of a group without a leader.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
-    next_restart_with(store, observed, &Evidence::default())
+    let evidence = Evidence::default();
+    let chosen = pod_to_replace(Facts { valid: store, observed, evidence: &evidence })?;
+    // The result must outlive the facts.
+    observed.pods.iter().find(|pod| std::ptr::eq(*pod, chosen))
 }
 
-/// Like [`next_restart`], with the views of all members.
-pub(super) fn next_restart_with<'a>(
-    store: &ValidStore,
-    observed: &'a Observed,
-    evidence: &Evidence,
-) -> Option<&'a Pod> {
+/// Chooses the outdated pod to delete; `None` if no pod may be deleted yet.
+#[doc(hidden)]
+#[must_use]
+pub fn pod_to_replace(facts: Facts<'_>) -> Option<&Pod> {
+    let Facts { valid: store, observed, evidence } = facts;
     let update = store.spec.update;
     let is_ours = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
     if store.members == 1 || !is_ours || !store.is_running() || evidence.missing_secret.is_some() {
@@ -49,11 +51,13 @@ pub(super) fn next_restart_with<'a>(
     if observed.stateful_set.as_ref().is_some_and(Fallback::is_used_by) {
         return None;
     }
+
     // A pod on a silent node can't stop. Deleting it would not help, and waiting for it would delay other repairs.
     let reachable = || observed.pods.iter().filter(|pod| !is_on_silent_node(pod));
     if reachable().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
         return None;
     }
+
     let members = Members { store, observed, evidence, revision: update_revision(observed)? };
     let outdated = || reachable().filter(|pod| members.is_outdated(pod));
     let is_down = |pod: &&Pod| {

@@ -29,7 +29,7 @@ pub(super) use summary::Summary;
 
 use owned::{Found, Write};
 use plan::Plan;
-use summary::Facts;
+use summary::ShardFacts;
 
 use super::evidence::Evidence;
 use super::observe::{Observed, Observer};
@@ -167,7 +167,7 @@ impl Shards {
     ) -> Summary {
         let Self { plan, report, found, obstacle, .. } = self;
         let (previous, report, obstacle) = (&previous(store), report.as_ref(), obstacle.as_ref());
-        let facts = Facts { valid, previous, plan, report, found, obstacle, is_stable };
+        let facts = ShardFacts { valid, previous, plan, report, found, obstacle, is_stable };
         let (stopwatch, head_start) = (observer.poller.shards_stopwatch(), summary::time_already_reported(store));
         facts.summary(stopwatch.time_in(ObjectRef::from_obj(store), facts.state(), head_start))
     }

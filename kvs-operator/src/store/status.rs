@@ -1,7 +1,7 @@
 //! Builds the status of a store, and the events for its changes.
 //!
-//! Invariants: [`report`] is pure. The status changes only if the state of the store changes. Conditions are derived
-//! from the observed objects, never from the text of the previous status.
+//! Invariants: this module is pure. The status changes only if the state of the store changes. Conditions are
+//! derived from the observed objects, never from the text of the previous status.
 
 mod certificate;
 mod changes;
@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::config::CLIENT_PORT;
+use kvs_protocol::kubernetes::in_place::Restore;
 use kvs_resources::reasons;
 
 pub use changes::change_events;
@@ -32,8 +33,10 @@ use super::part::Part;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
 use super::validate::{ValidStore, ValidationError, image_tag};
-use super::{hand_over, restore_if_empty, volumes};
-use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
+use super::{hand_over, in_place, restore_if_empty, volumes};
+use crate::crd::{
+    ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus, find_condition,
+};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
 use crate::problem::{Effect, PodFailure, Problem};
@@ -69,16 +72,34 @@ pub struct Report {
     pub is_progressing: bool,
 }
 
+/// The results of reconciling the optional features of a store. The default describes a store without them.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct Features {
+    pub(super) shards: Summary,
+    pub(super) parts: Vec<Part>,
+    /// The time up to which a standby has applied the archive.
+    pub(super) followed_until: Option<String>,
+    /// The restore in place that a user has requested.
+    pub(super) restore: Option<Restore>,
+}
+
 /// Builds the status, without the problems that need a deadline or the views of all members.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
-    report_with(input, &Evidence::default(), &Summary::default(), &[])
+    let mut report = describe(input, &Evidence::default(), &Features::default());
+    report.status.restore_in_place = input.store.status.as_ref().and_then(|status| status.restore_in_place.clone());
+    report
 }
 
-/// Builds the status.
-pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: &Summary, parts: &[Part]) -> Report {
+/// Builds the status and its events. A store with an invalid spec has a status too, so the input is not `Facts`.
+#[doc(hidden)]
+#[must_use]
+pub fn describe(input: &StatusInput<'_>, evidence: &Evidence, features: &Features) -> Report {
+    let Features { shards, parts, followed_until, restore } = features;
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
+
     let is_former_leaving = outcome.waits_for_former_store();
     // Ignore the pods and PVCs of a deleted store that had the same name.
     let nothing = Observed::default();
@@ -91,8 +112,15 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
         true => Rollout { is_running: true, ..Rollout::default() },
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
-    let (Conditions { list: conditions, events, .. }, is_progressing) =
+
+    let (Conditions { list: conditions, mut events, .. }, is_progressing) =
         conditions(input, own, evidence, shards, parts, rollout, &held);
+
+    let holds = |kind| find_condition(&conditions, kind).is_some_and(|found| found.status == "True");
+    let serves = holds(ConditionType::Ready) || holds(ConditionType::Available) && observed.reports.is_serving;
+    let (restore_in_place, event) = restore.clone().map(|restore| in_place::status(store, restore, serves)).unzip();
+    events.extend(event.flatten());
+
     let warnings = warnings(input, shards).and_then(|warnings| warnings.list());
     let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
     let live_image = own.stateful_set.as_ref().and_then(server_image);
@@ -111,8 +139,8 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
         tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
         storage: Some(storage_status(valid.map_or(&store.spec, |valid| &valid.spec), observed)),
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
-        followed_until: None,
-        restore_in_place: store.status.as_ref().and_then(|status| status.restore_in_place.clone()),
+        followed_until: followed_until.clone(),
+        restore_in_place,
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
         shards: valid.map_or_else(|| store.status.as_ref()?.shards.clone(), |_| shards.status.clone()),
     };
@@ -186,7 +214,7 @@ fn conditions<'a>(
         Some(waiting) => format!("in shard 0, {ready_summary}; {waiting}"),
         None => ready_summary,
     };
-    let available = match super::in_place::stop_message(store) {
+    let available = match in_place::stop_message(store) {
         Some(_) => {
             ConditionValue::no(reasons::RESTORING_IN_PLACE, "The members are stopped while the data is replaced")
         }

@@ -2,11 +2,12 @@
 #![allow(dead_code, clippy::unwrap_used, reason = "each test module uses only a part; a panic fails the test")]
 
 pub(crate) mod api_server;
+pub(crate) mod decisions;
 pub(crate) mod schema;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kvs_operator::crd::KvsStore;
-use kvs_operator::store::build::{ManagedKind, Manifest, build};
+use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, ValidStore, validate};
 
@@ -35,7 +36,7 @@ pub(crate) fn valid(store: &KvsStore) -> ValidStore {
 
 /// The StatefulSet of a store.
 pub(crate) fn stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
-    let Manifest { kind, body, .. } = build(store, observed).pop().unwrap();
+    let Manifest { kind, body, .. } = decisions::manifests(store, observed).pop().unwrap();
     assert_eq!(kind, ManagedKind::StatefulSet, "the pods come last");
     serde_json::from_value(body).unwrap()
 }

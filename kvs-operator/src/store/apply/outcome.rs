@@ -27,6 +27,18 @@ impl Outcome {
     pub fn waits_for_former_store(&self) -> bool {
         self.conflicts.iter().any(|conflict| conflict.owner == Owner::FormerStore)
     }
+
+    /// Whether a name conflict prevents the store from working.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.conflicts.iter().any(NameConflict::blocks)
+    }
+
+    /// Records the error of a write, unless another failure is recorded.
+    pub(crate) fn keep_first_failure(&mut self, result: Result<(), Error>) {
+        if let Err(error) = result {
+            self.failure.get_or_insert(error);
+        }
+    }
 }
 
 /// A change of an object.

@@ -98,15 +98,15 @@ fn template_hash(store: &ValidStore, set: &StatefulSet, live: Option<&StatefulSe
 
 #[cfg(test)]
 mod tests {
-    use crate::store::build::build;
+    use crate::store::build::manifests;
     use crate::store::fixture::World;
 
     #[test]
     fn a_recreated_stateful_set_keeps_the_image_of_its_pods() {
-        let World { valid, mut observed, .. } = World::new(&["new"], Some(0));
-        observed.stateful_set = None;
-        observed.pods[0].spec.as_mut().unwrap().containers[0].image = Some("kvs-server:0.5.0".into());
-        let set = build(&valid, &observed).pop().unwrap().body;
+        let mut world = World::new(&["new"], Some(0));
+        world.observed.stateful_set = None;
+        world.observed.pods[0].spec.as_mut().unwrap().containers[0].image = Some("kvs-server:0.5.0".into());
+        let set = manifests(world.facts()).pop().unwrap().body;
         assert_eq!(set["spec"]["template"]["spec"]["containers"][0]["image"], "kvs-server:0.5.0");
     }
 }

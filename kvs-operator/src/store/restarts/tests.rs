@@ -7,7 +7,7 @@ use crate::store::fixture::{World, pod};
 use crate::store::members_secret;
 
 fn next(world: &World) -> Option<String> {
-    next_restart_with(&world.valid, &world.observed, &world.evidence).map(ResourceExt::name_any)
+    pod_to_replace(world.facts()).map(ResourceExt::name_any)
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(in crate::store) struct Summary {
 
 /// What is known about the shards after the writes of a reconcile.
 #[derive(Clone, Copy)]
-pub(super) struct Facts<'a> {
+pub(super) struct ShardFacts<'a> {
     pub(super) valid: &'a ValidStore,
     pub(super) previous: &'a ShardsStatus,
     pub(super) plan: &'a Plan,
@@ -49,7 +49,7 @@ pub(super) struct Facts<'a> {
     pub(super) is_stable: bool,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> ShardFacts<'a> {
     /// `unchanged_for` is the time since [`Self::state`] last changed.
     pub(super) fn summary(self, unchanged_for: Duration) -> Summary {
         let has_pods = self.found.iter().any(|shard| shard.pods() > 0 || shard.store.is_some() && !shard.is_observed());

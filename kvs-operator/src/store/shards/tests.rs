@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::claims::owner_patch;
 use super::owned::{Found, Owner, Write, unknown_backup};
 use super::plan::Plan;
-use super::summary::{Facts, Summary};
+use super::summary::{ShardFacts, Summary};
 use crate::crd::{ClaimRetention, KvsStore, Restored, ShardsStatus};
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::fixture;
@@ -84,7 +84,7 @@ impl World {
     fn summary(&self, second: i64, unchanged_for: Duration) -> Summary {
         let (valid, plan, report) = (&self.valid(), &self.plan(second), self.report.as_ref());
         let Self { previous, found, .. } = self;
-        Facts { valid, previous, plan, report, found, obstacle: None, is_stable: true }.summary(unchanged_for)
+        ShardFacts { valid, previous, plan, report, found, obstacle: None, is_stable: true }.summary(unchanged_for)
     }
 
     /// Reconciles at this second, and returns the number of shards that run.

@@ -7,8 +7,7 @@ use serde_json::json;
 use super::*;
 use crate::store::apply::Outcome;
 use crate::store::fixture::{World, pod};
-use crate::store::shards::Summary;
-use crate::store::status::{StatusInput, report_with};
+use crate::store::status::{Features, StatusInput, describe};
 
 /// A condition at second 30, as `status reason: message`.
 fn condition(world: &World, name: &str) -> String {
@@ -20,7 +19,7 @@ fn condition(world: &World, name: &str) -> String {
         is_crd_outdated: false,
         now: Timestamp::from_second(30).unwrap(),
     };
-    let conditions = report_with(&input, &world.evidence, &Summary::default(), &[]).status.conditions;
+    let conditions = describe(&input, &world.evidence, &Features::default()).status.conditions;
     let found = conditions.iter().find(|condition| condition.type_ == name).unwrap();
     format!("{} {}: {}", found.status, found.reason, found.message)
 }
