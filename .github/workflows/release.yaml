@@ -21,6 +21,7 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
 
+  # This job uses no cache, so that an attested file contains nothing from another run.
   dist:
     strategy:
       matrix:

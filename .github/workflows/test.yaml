@@ -10,6 +10,7 @@ permissions:
   contents: read
 
 jobs:
+  # `make test` must pass on any Linux, without root.
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -19,36 +20,17 @@ jobs:
           persist-credentials: false
       - name: Install the toolchain of rust-toolchain.toml
         run: rustup toolchain install
+      - name: Keep the compiled dependencies
+        uses: Swatinem/rust-cache@v2
+        with:
+          save-if: ${{ github.ref == 'refs/heads/main' }}
       - run: make test
-
-  test-with-tools:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version: "1.26"
-          cache: false
-      - uses: mamba-org/setup-micromamba@v3
-      - name: Install the toolchain of rust-toolchain.toml
-        run: rustup toolchain install
-      - name: Keep the tools and the compiled dependencies
-        uses: actions/cache@v5
-        with:
-          path: ~/.cache/aryavarth-kvs
-          key: tools-${{ hashFiles('scripts/tools', 'tests/cluster/**', 'Cargo.lock') }}
-          restore-keys: tools-
-      # The test cluster needs this module, and root.
-      - run: sudo modprobe br_netfilter
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=1 tests/bin/test-with-tools
-      - if: always()
-        run: sudo chown --recursive "$USER" ~/.cache/aryavarth-kvs .cluster/logs
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
-          name: logs
+          name: logs-test
           path: .cluster/logs
           include-hidden-files: true
+
+  test-with-tools:
+    uses: ./.github/workflows/debian.yaml
