@@ -7,6 +7,7 @@
 mod before_each;
 pub mod history;
 mod hooked;
+pub mod list_append;
 mod network;
 mod programs;
 mod random;
