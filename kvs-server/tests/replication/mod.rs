@@ -6,6 +6,7 @@ mod clients;
 mod clocks;
 mod costs;
 mod counting;
+mod cycles;
 mod disks;
 mod failovers;
 mod field_times;

@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use crate::replication::clients::{Histories, work_during};
+use crate::replication::cycles;
 use crate::replication::group::{MEMBERS, Members};
 use crate::replication::network::Network;
 use crate::replication::transfers;
@@ -53,6 +54,6 @@ fn three_members_stay_linearizable_during_network_partitions() {
                 ));
             }
         };
-        transfers::check_during(&members, |_| work_during(&members, faults));
+        cycles::check_during(&members, 3, |_| transfers::check_during(&members, |_| work_during(&members, faults)));
     });
 }

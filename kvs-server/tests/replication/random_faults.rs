@@ -1,5 +1,5 @@
 //! Histories with random faults. In each round, the group gets impairments, and then one fault of a member. The clients
-//! check linearizability, the order within pipelines, and the sums of transfers by scripts.
+//! check linearizability, the order within pipelines and the sums of transfers by scripts, and search for cycles.
 //!
 //! The test prints its seed, and `KVS_SEED=N` draws the same faults again. Their timing differs from run to run.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
@@ -11,6 +11,7 @@ use kvs_testing::Random;
 use rustix::process::Signal;
 
 use crate::replication::clients::{Histories, work_during};
+use crate::replication::cycles;
 use crate::replication::group::{MEMBERS, Members};
 use crate::replication::impairments::{Impairment, impair};
 use crate::replication::network::Network;
@@ -121,7 +122,7 @@ fn run_history(network: Network, passes: usize) {
         }
         histories.wait_for_writes(WRITES);
     };
-    transfers::check_during(&members, |_| work_during(&members, faults));
+    cycles::check_during(&members, 3, |_| transfers::check_during(&members, |_| work_during(&members, faults)));
 }
 
 #[test]

@@ -1,0 +1,174 @@
+//! `Workload`: clients of all members that send random transactions on a few shared keys.
+//!
+//! The clients use one set of keys at a time, and then move to the next set, so that the lists stay short. Most
+//! operations go to the set's busy keys. `WATCH` uses the quiet keys, because it would rarely commit on a busy one.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use kvs_testing::Random;
+use kvs_testing::list_append::{Element, Key, Operation};
+
+use super::connection::{Connection, Recording};
+use super::request::{Form, Request};
+use crate::replication::group::{MEMBERS, Members};
+use crate::support::{Over, until};
+
+const BUSY_KEYS: u64 = 4;
+const QUIET_KEYS: u64 = 6;
+const KEYS_OF_SET: u64 = BUSY_KEYS + QUIET_KEYS;
+const APPENDS_OF_SET: u64 = 200;
+/// Without `WATCH`, one in this many operations goes to a quiet key.
+const QUIET_ODDS: u64 = 16;
+const MAX_REQUESTS_OF_PIPELINE: u64 = 8;
+const MAX_OPERATIONS_OF_REQUEST: u64 = 4;
+/// The pause between the pipelines of a client, which leaves CPU time to the other clients of a test.
+const PAUSE: Duration = Duration::from_millis(10);
+/// The time between the requests of some pipelines, which puts them into different batches of the server.
+const GAP: Duration = Duration::from_millis(2);
+/// How many successes of a client show its progress. The replies of the first may already have been on their way.
+const SUCCESSES: u64 = 3;
+
+/// The requests of a client. A follower forwards reads differently, depending on the connection's other requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mix {
+    All,
+    WithoutScripts,
+    OnlyReads,
+}
+
+impl Mix {
+    fn of(client: usize) -> Self {
+        match client / MEMBERS {
+            0 => Self::All,
+            2 => Self::OnlyReads,
+            _ => Self::WithoutScripts,
+        }
+    }
+}
+
+pub(crate) struct Workload<'a> {
+    members: &'a Members,
+    pub(super) recording: Recording,
+    next_element: AtomicU64,
+    /// The number of fully committed pipelines of each client. Client `n` uses member `n % MEMBERS`.
+    successes: Vec<AtomicU64>,
+    is_over: AtomicBool,
+}
+
+impl<'a> Workload<'a> {
+    /// Runs `clients` clients on each member until `faults` returns, and then reads all keys.
+    pub(super) fn record(members: &'a Members, clients: usize, faults: impl FnOnce(&Self)) -> Recording {
+        let workload = Self {
+            members,
+            recording: Recording::default(),
+            next_element: AtomicU64::new(0),
+            successes: (0..clients * MEMBERS).map(|_| AtomicU64::new(0)).collect(),
+            is_over: AtomicBool::new(false),
+        };
+
+        std::thread::scope(|scope| {
+            let workload = &workload;
+            let _over = Over(&workload.is_over);
+            for client in 0..workload.successes.len() {
+                scope.spawn(move || workload.run_client(client));
+            }
+            workload.wait_for_clients_of(&[0, 1, 2]);
+            faults(workload);
+            workload.wait("each form commits", || workload.recording.commits.lock().unwrap().len() == Form::ALL.len());
+        });
+
+        workload.read_all_keys();
+        workload.recording
+    }
+
+    /// Waits until each client of these members has committed new transactions.
+    pub(super) fn wait_for_clients_of(&self, members: &[usize]) {
+        let clients = self.successes.iter().enumerate().filter(|(client, _)| members.contains(&(client % MEMBERS)));
+        let goals: Vec<_> = clients.map(|(_, count)| (count, count.load(SeqCst) + SUCCESSES)).collect();
+        self.wait("the clients commit transactions", || goals.iter().all(|(count, goal)| count.load(SeqCst) >= *goal));
+    }
+
+    fn wait(&self, what: &str, is_done: impl Fn() -> bool) {
+        until(what, || {
+            assert!(!self.is_over.load(SeqCst), "a client failed");
+            is_done().then_some(())
+        });
+    }
+
+    fn run_client(&self, client: usize) {
+        // If one client fails, all clients stop.
+        let _over = Over(&self.is_over);
+        let mut random = Random::new(client as u64);
+        let mut connection: Option<Connection<'_>> = None;
+        while !self.is_over.load(SeqCst) {
+            match &mut connection {
+                Some(open) if open.is_open() => {
+                    self.successes[client].fetch_add(self.transact(open, Mix::of(client), &mut random).into(), SeqCst);
+                }
+                _ => connection = Connection::open(&self.recording, self.members, client % MEMBERS),
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// Sends a random pipeline, or a transaction with `WATCH`. Returns whether everything has committed.
+    fn transact(&self, connection: &mut Connection<'_>, mix: Mix, random: &mut Random) -> bool {
+        if mix != Mix::OnlyReads && random.one_in(4) {
+            return connection.append_with_watch(&[self.quiet_key(random), self.quiet_key(random)], self.element());
+        }
+
+        let mut requests: Vec<_> =
+            (0..=random.below(MAX_REQUESTS_OF_PIPELINE)).map(|_| self.request(mix, random)).collect();
+        let gap = if random.one_in(4) { GAP } else { Duration::ZERO };
+        connection.pipeline(&mut requests, gap)
+    }
+
+    fn request(&self, mix: Mix, random: &mut Random) -> Request {
+        let places = 0..=random.below(MAX_OPERATIONS_OF_REQUEST);
+        match random.below(8) {
+            0 => Request::multi(places.map(|_| self.operation(mix, random)).collect()),
+            1..=3 if mix == Mix::All => Request::script(places.map(|_| self.operation(mix, random)).collect()),
+            4 => Request::mget(&places.map(|_| self.key(random)).collect::<Vec<_>>()),
+            _ => Request::single(self.operation(mix, random)),
+        }
+    }
+
+    fn operation(&self, mix: Mix, random: &mut Random) -> Operation {
+        let key = self.key(random);
+        if mix != Mix::OnlyReads && random.one_in(2) {
+            Operation::Append(key, self.element())
+        } else {
+            Operation::Read(key, Vec::new())
+        }
+    }
+
+    fn element(&self) -> Element {
+        self.next_element.fetch_add(1, SeqCst)
+    }
+
+    fn current_set(&self) -> u64 {
+        self.next_element.load(SeqCst) / APPENDS_OF_SET
+    }
+
+    fn key(&self, random: &mut Random) -> Key {
+        if random.one_in(QUIET_ODDS) {
+            return self.quiet_key(random);
+        }
+        self.current_set() * KEYS_OF_SET + random.below(BUSY_KEYS)
+    }
+
+    fn quiet_key(&self, random: &mut Random) -> Key {
+        self.current_set() * KEYS_OF_SET + BUSY_KEYS + random.below(QUIET_KEYS)
+    }
+
+    fn read_all_keys(&self) {
+        for (set, member) in (0..=self.current_set()).zip((0..MEMBERS).cycle()) {
+            let keys: Vec<Key> = (set * KEYS_OF_SET..(set + 1) * KEYS_OF_SET).collect();
+            until("a final read succeeds", || {
+                let mut connection = Connection::open(&self.recording, self.members, member)?;
+                connection.pipeline(&mut [Request::mget(&keys)], Duration::ZERO).then_some(())
+            });
+        }
+    }
+}
