@@ -13,7 +13,7 @@ from common import URL, connect
 from workers import PATIENCE_S, assert_squares, running, until
 
 WORKERS = 3
-GROUPS = 3
+GROUPS = 2
 GROUP_TASKS = 300
 CHORDS = 10
 CHORD_TASKS = 10

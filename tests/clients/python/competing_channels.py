@@ -1,5 +1,5 @@
 """Consumers of Django Channels join groups and send to them at once: competing_channels.py HOST PORT [PASSWORD]. Exits
-with an error if a message is lost, repeated or out of order.
+with an error if too many messages are lost, or if one is repeated or out of order.
 
 The pub/sub layer does not wait for the confirmation of a subscription, and publishes on another connection.
 """
@@ -14,6 +14,9 @@ from workers import PATIENCE_S
 # Each layer stands for one process of an application.
 LAYERS = 3
 GROUPS = 100
+# The proxy can forward a PUBLISH before the SUBSCRIBE of another connection, so Valkey also loses a message in some
+# runs. A server whose subscriptions begin a round trip late loses about 100.
+MAX_LOST_MESSAGES = 9
 
 
 async def open_consumer():
@@ -51,5 +54,5 @@ async def check():
 
 
 lost = asyncio.run(asyncio.wait_for(check(), PATIENCE_S))
-assert not lost, f"{lost} of {LAYERS * GROUPS} messages are lost"
-print(f"channels-redis {version('channels-redis')}: {LAYERS * GROUPS} messages to groups that were just joined")
+assert lost <= MAX_LOST_MESSAGES, f"{lost} of {LAYERS * GROUPS} messages are lost"
+print(f"channels-redis {version('channels-redis')}: {lost} of {LAYERS * GROUPS} messages to new groups are lost")
