@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use kvs_objects::archive::{Until, time};
 use kvs_protocol::archive::Progress;
-use kvs_testing::Running;
+use kvs_testing::{Group, Running};
 use serde_json::Value;
 
 use crate::support::s3::{KEY, S3, SECRET};
 use crate::support::shards::Shards;
-use crate::support::{Outcome, Server, client, free_address, programs, run, until};
+use crate::support::{Outcome, Server, client, programs, run, until, until_slowly};
 
 /// A directory with data directories and an archive, which may be in a bucket instead.
 struct Scene {
@@ -67,15 +67,17 @@ impl Scene {
 
     /// Starts a group of one member.
     fn member(&self, name: &str) -> Server {
-        let peer = free_address().to_string();
-        ready(Server::start_with(&self.path(name), &["--replication-members", &peer, "--replication-self", &peer]))
+        ready(Server::start_member(&self.path(name), &Group::of(1), 0, &[]))
     }
 
     /// Starts a group of one member, with the name of a store.
     fn named_member(&self, name: &str, store: &str) -> Server {
-        let peer = free_address().to_string();
-        let flags = ["--replication-members", &peer, "--replication-self", &peer, "--store", store];
-        ready(Server::start_with(&self.path(name), &flags))
+        ready(Server::start_member(&self.path(name), &Group::of(1), 0, &["--store", store]))
+    }
+
+    /// Starts a member of a group, and does not wait until it is ready.
+    fn member_of(&self, group: &Group, number: usize, flags: &[&str]) -> Server {
+        Server::start_member(&self.path(group.peer(number)), group, number, flags)
     }
 
     fn start_archiver(&self, addr: SocketAddr, flags: &str) -> Running {
@@ -99,7 +101,7 @@ impl Scene {
 
     fn wait_until_archived(&self) {
         let now = time::now();
-        until("the archive has all writes", || (self.ranges().last()?.1 > now).then_some(()));
+        until_slowly("the archive has all writes", || (self.ranges().last()?.1 > now).then_some(()));
     }
 
     /// The objects of the log of all timelines, oldest first.
@@ -162,7 +164,7 @@ fn progress(addr: SocketAddr) -> Option<Progress> {
 }
 
 fn ready(server: Server) -> Server {
-    until("the server is ready", || (server.run(["count"]).code == Some(0)).then_some(()));
+    until_slowly("the server is ready", || (server.run(["count"]).code == Some(0)).then_some(()));
     server
 }
 
@@ -337,7 +339,7 @@ fn a_second_store_takes_over_a_silent_path_but_is_never_restored_unasked() {
     scene.wait_until_archived();
     drop(archiver);
     let _archivers = [scene.archive(&second, "1d"), scene.start_archiver(first.addr, "--interval 500ms")];
-    until("the first store reports its loss", || {
+    until_slowly("the first store reports its loss", || {
         progress(first.addr)?.problem.filter(|it| it.contains("another store"))
     });
     let refusal = scene.run("kvs-server restore --from TARGET --until latest --data-dir copy").errors;
@@ -356,7 +358,7 @@ fn a_store_that_starts_empty_over_an_archive_says_so_at_once() {
     empty.succeed("set order 2");
     // With this interval, the archiver neither takes over nor makes a regular request during the test.
     let archiver = scene.start_archiver(empty.addr, "--interval 10m");
-    let report = until("the archiver reports", || progress(empty.addr).filter(|it| it.is_halted));
+    let report = until_slowly("the archiver reports", || progress(empty.addr).filter(|it| it.is_halted));
     assert_eq!(report.former_data_ms, Some(end));
     let status = empty.run(["status"]);
     let advice = format!("restore in place with --until {}", Until::LatestBy(end));
@@ -367,7 +369,7 @@ fn a_store_that_starts_empty_over_an_archive_says_so_at_once() {
     let second = scene.start_archiver(empty.addr, "--interval 1s");
     let first = scene.archive(&lost, "1d");
     let is_of_rival = |it: &Progress| it.problem.as_ref().is_some_and(|it| it.contains("belongs to another store"));
-    let report = until("the archiver names the other store", || progress(empty.addr).filter(is_of_rival));
+    let report = until_slowly("the archiver names the other store", || progress(empty.addr).filter(is_of_rival));
     assert_eq!(report.former_data_ms, None);
 
     drop((first, second, empty));
@@ -386,7 +388,9 @@ fn a_restore_in_place_of_a_copied_disk_does_not_take_the_path() {
     scene.succeed("kvs-server restore --replace --from TARGET --until latest --data-dir staging");
     let second = scene.member("staging");
     let _second = scene.start_archiver(second.addr, "--interval 500ms");
-    until("the copy reports its mistake", || progress(second.addr)?.problem.filter(|it| it.contains("another store")));
+    until_slowly("the copy reports its mistake", || {
+        progress(second.addr)?.problem.filter(|it| it.contains("another store"))
+    });
 }
 
 #[test]
@@ -412,11 +416,10 @@ fn a_damaged_base_leads_to_the_one_before_it() {
 
 #[test]
 fn the_archiver_goes_on_without_the_member_that_it_was_given() {
-    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
-    let start = |peer: &String| {
-        Server::start_with(&scene.path(peer), &["--replication-members", &peers.join(","), "--replication-self", peer])
-    };
-    let [named, other, _third] = peers.each_ref().map(start).map(ready);
+    let group = Group::of(3);
+    let scene = Scene::new(None);
+    let start = |number| scene.member_of(&group, number, &[]);
+    let [named, other, _third] = [0, 1, 2].map(start).map(ready);
     let (archiver, addr) = (scene.archive(&named, "1d"), named.addr);
     named.kill();
     other.succeed("set without the-member");
@@ -437,7 +440,9 @@ fn the_archiver_reads_changed_keys_of_its_bucket() {
     fs::write(scene.path("AWS_SECRET_ACCESS_KEY"), "revoked").unwrap();
     let line = format!("kvs-client --addr {} archive TARGET --interval 50ms", server.addr);
     let _archiver = spawn(scene.command(&line).env("KVS_BUCKET_KEYS_DIR", scene.here.path()));
-    until("the store reports the keys", || progress(server.addr)?.problem.filter(|it| it.contains("denied access")));
+    until_slowly("the store reports the keys", || {
+        progress(server.addr)?.problem.filter(|it| it.contains("denied access"))
+    });
     fs::write(scene.path("AWS_SECRET_ACCESS_KEY"), SECRET).unwrap();
     scene.wait_until_archived();
 }
@@ -449,7 +454,9 @@ fn old_bases_and_their_log_are_deleted() {
     server.succeed("set old write");
     let archiver = scene.archive(&server, "1s");
     let (first, began) = (scene.objects().remove(0), time::now());
-    until("the first object is deleted", || (!first.exists() && scene.ranges().first()?.0 > began).then_some(()));
+    until_slowly("the first object is deleted", || {
+        (!first.exists() && scene.ranges().first()?.0 > began).then_some(())
+    });
     drop(archiver);
     let [(start, end)] = scene.ranges()[..] else { panic!("{:?}", scene.ranges()) };
     assert!(end - start >= 1_000, "the archive must reach back for --keep");
@@ -499,7 +506,7 @@ fn a_move_to_an_idle_shard_leaves_the_times_before_it_in_the_archive() {
         store.count = count;
         let first = store.start(0, &scene.path("live-0"));
         let has_moved = || first.run(["redis", "CLUSTER", "INFO"]).text().contains(&format!("cluster_size:{count}"));
-        until("the slots have moved", || has_moved().then_some(()));
+        until_slowly("the slots have moved", || has_moved().then_some(()));
         first
     };
     let first = move_to(live.remove(0), 1);

@@ -6,12 +6,12 @@ use std::fs;
 use std::io::Read as _;
 use std::process::{Command, Stdio};
 
-use kvs_testing::Running;
+use kvs_testing::{Group, Running};
 use serde_json::json;
 
 use crate::support::proxy::{self, Action};
 use crate::support::s3::{KEY, S3, SECRET};
-use crate::support::{Server, free_address, programs, run, tool, until, with_input};
+use crate::support::{Server, free_address, programs, run, tool, until, until_slowly, with_input};
 
 #[test]
 #[ignore = "slow; make test-long SUITE=slow runs it"]
@@ -55,9 +55,8 @@ fn check(
     (name, key): (&str, &str),
     (wrong_key, refusal): (&str, &str),
 ) {
-    let (here, peer) = (tempfile::tempdir().unwrap(), free_address().to_string());
-    let flags = ["--replication-members", &peer, "--replication-self", &peer, "--max-value-bytes", "16777216"];
-    let server = Server::start_with(&here.path().join("data"), &flags);
+    let here = tempfile::tempdir().unwrap();
+    let server = Server::start_member(&here.path().join("data"), &Group::of(1), 0, &["--max-value-bytes", "16777216"]);
     let command = |line: &str| {
         let line = line.replace("URL", &format!("{scheme}://backups/orders"));
         let (program, arguments) = line.split_once(' ').unwrap();
@@ -71,7 +70,7 @@ fn check(
         assert_eq!(outcome.code, Some(0), "{line}: {}", outcome.errors);
         outcome.text().to_owned()
     };
-    until("the server accepts writes", || (server.run(["set", "day", "monday"]).code == Some(0)).then_some(()));
+    until_slowly("the server accepts writes", || (server.run(["set", "day", "monday"]).code == Some(0)).then_some(()));
     succeed("kvs-client backup URL/first");
     assert_eq!(with_input(&server, &["set", "large", "-"], &b"x".repeat(value_bytes)).code, Some(0));
     succeed("kvs-client backup URL/second --remove first");
@@ -92,12 +91,12 @@ fn check(
     let _archiver = Running(archiver.spawn().unwrap());
     until("the archiver reports the key", || fs::read_to_string(&log).unwrap().contains(refusal).then_some(()));
     set_key(key);
-    until("the archive has a base", || {
+    until_slowly("the archive has a base", || {
         succeed("kvs-client -o json backups URL").contains("\"rangesMs\":[[").then_some(())
     });
     server.succeed("set day tuesday");
     server.succeed("redis FLUSHALL");
     let mut restore = command("kvs-server restore --from URL --until before-flush --data-dir later");
-    until("the flush is archived", || (run(&mut restore).code == Some(0)).then_some(()));
+    until_slowly("the flush is archived", || (run(&mut restore).code == Some(0)).then_some(()));
     assert!(succeed("kvs-server dump --prefix day --data-dir later").contains("tuesday"));
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::{TempDir, tempdir};
 
 use crate::support::shards::Shards;
-use crate::support::{Outcome, Server, client, fake, server, until, with_input};
+use crate::support::{Outcome, Server, client, fake, server, until, until_slowly, with_input};
 
 /// Starts two shards. The key `b` belongs to the first, and `a` to the second.
 fn two_shards() -> (Vec<Server>, TempDir) {
@@ -137,11 +137,11 @@ fn a_missing_shard_and_swapped_addresses_are_named() {
         let outcome = run(&first, line);
         (outcome.code == Some(6) && outcome.errors.contains(text)).then_some(())
     };
-    until("the missing shard is named", || fails_with("status", "shard 1 does not respond"));
+    until_slowly("the missing shard is named", || fails_with("status", "shard 1 does not respond"));
 
     let _second = shards.start(1, &here.path().join("1"));
     for line in ["status", "get a", "count"] {
-        until("the wrong address is named", || fails_with(line, "it is in shard 0, not in shard 1"));
+        until_slowly("the wrong address is named", || fails_with(line, "it is in shard 0, not in shard 1"));
     }
 }
 
@@ -215,7 +215,7 @@ fn a_lost_shard_serves_its_slots_again_after_a_forfeit() {
     servers.remove(1).kill();
     let (first, _second) = (&servers[0], store.start(1, &here.path().join("empty")));
     let export = || first.run(["--timeout", "1", "export"]);
-    until("the export names the command", || export().errors.contains("forfeit --shard 1").then_some(()));
+    until_slowly("the export names the command", || export().errors.contains("forfeit --shard 1").then_some(()));
     first.run(["forfeit", "--shard", "1"]).assert_fails_naming(2, &["--yes"]);
     first.succeed("forfeit --shard 1 --yes");
     first.succeed("set a new");

@@ -3,17 +3,17 @@
 
 use std::path::Path;
 
+use kvs_testing::{Group, Timers};
 use tempfile::tempdir;
 
-use crate::support::{Server, free_address, server, until};
+use crate::support::{Server, server, until_slowly};
 
-fn member(here: &Path, peers: &[String], number: usize, flags: &[&str]) -> Server {
-    let group = ["--replication-members", &peers.join(","), "--replication-self", &peers[number]];
-    Server::start_with(&here.join(number.to_string()), &[&group[..], flags].concat())
+fn member(here: &Path, group: &Group, number: usize, flags: &[&str]) -> Server {
+    Server::start_member(&here.join(number.to_string()), group, number, flags)
 }
 
 fn wait_for_status(server: &Server, verdict: &str, words: &str) {
-    until(words, || {
+    until_slowly(words, || {
         let status = server.run(["status"]);
         (status.code == Some(0) && status.text().starts_with(verdict) && status.text().contains(words)).then_some(())
     });
@@ -21,11 +21,12 @@ fn wait_for_status(server: &Server, verdict: &str, words: &str) {
 
 #[test]
 fn each_member_names_a_lost_one() {
-    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
-    let [first, second, lost] = [0, 1, 2].map(|number| member(here.path(), &peers, number, &[]));
+    let group = Group::of(3);
+    let here = tempdir().unwrap();
+    let [first, second, lost] = [0, 1, 2].map(|number| member(here.path(), &group, number, &[]));
     wait_for_status(&second, "ok: ", "members 3");
     lost.kill();
-    let warning = format!("warning: {} does not respond", peers[2]);
+    let warning = format!("warning: {} does not respond", group.peer(2));
     for server in [&first, &second] {
         wait_for_status(server, "degraded: ", &warning);
         assert!(server.run(["check"]).errors.contains(&warning));
@@ -36,24 +37,25 @@ fn each_member_names_a_lost_one() {
 fn a_missing_archive_and_missing_files_are_named() {
     let ((alone, directory), here) = (server(), tempdir().unwrap());
     std::fs::remove_file(directory.path().join("data/00000001.log")).unwrap();
-    let archived = member(here.path(), &[free_address().to_string()], 0, &["--replication-archived"]);
+    let archived = member(here.path(), &Group::of(1), 0, &["--replication-archived"]);
     wait_for_status(&archived, "degraded: ", "warning: the archiver");
     wait_for_status(&alone, "degraded: ", "warning: data files are missing");
 }
 
 #[test]
 fn a_leader_that_has_just_lost_both_followers_is_not_ok() {
-    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
-    let mut members = Vec::from([0, 1, 2].map(|number| member(here.path(), &peers, number, &[])));
+    let group = Group::of(3).with_timers(Timers::Production);
+    let here = tempdir().unwrap();
+    let mut members = Vec::from([0, 1, 2].map(|number| member(here.path(), &group, number, &[])));
     for server in &members {
         wait_for_status(server, "ok: ", "members 3");
     }
     let is_leader = |member: &Server| member.run(["status"]).text().contains("role leader");
-    let leader = members.remove(until("a member leads", || members.iter().position(is_leader)));
+    let leader = members.remove(until_slowly("a member leads", || members.iter().position(is_leader)));
     members.into_iter().for_each(Server::kill);
     let outcome = leader.run(["status", "--timeout", "12"]);
     assert!(outcome.code != Some(0) && !outcome.text().starts_with("ok"), "{}", outcome.text());
-    let text = until("the member has no leader", || {
+    let text = until_slowly("the member has no leader", || {
         Some(leader.run(["status"]).text().to_owned()).filter(|text| text.contains("no leader until a majority"))
     });
     assert!(!text.contains("role leader") && !text.contains("null"), "{text}");
@@ -61,14 +63,15 @@ fn a_leader_that_has_just_lost_both_followers_is_not_ok() {
 
 #[test]
 fn a_redis_command_is_sent_again_until_the_group_has_a_leader() {
-    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
-    let first = member(here.path(), &peers, 0, &[]);
+    let group = Group::of(3).with_timers(Timers::Production);
+    let here = tempdir().unwrap();
+    let first = member(here.path(), &group, 0, &[]);
     std::thread::scope(|scope| {
         let command = scope.spawn(|| first.run(["redis", "INCR", "visits", "--timeout", "60"]));
         // A member refuses a command after 3 s without a leader.
         let refused = first.run(["redis", "GET", "visits", "--timeout", "4"]);
         assert_ne!(refused.code, Some(0));
-        let _others = [1, 2].map(|number| member(here.path(), &peers, number, &[]));
+        let _others = [1, 2].map(|number| member(here.path(), &group, number, &[]));
         assert_eq!(command.join().unwrap().text(), "1\n");
     });
 }

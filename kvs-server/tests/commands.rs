@@ -302,8 +302,8 @@ fn no_server_starts_between_the_two_renames_of_a_repair() {
 #[test]
 fn a_stopped_member_is_verified_and_gets_the_advice_for_members() {
     let here = tempdir().unwrap();
-    let own = format!("localhost:{}", std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
-    let server = Process::start(here.path(), &["--replication-members", &own, "--replication-self", &own]);
+    let flags = kvs_testing::Group::at([format!("localhost:{}", kvs_testing::free_address().port())]).flags(0);
+    let server = Process::start(here.path(), &Vec::from_iter(flags.iter().map(String::as_str)));
     let set = r#"{"set":{"key":"k","value":"marker"}}"#;
     support::until("the member leads", || (Wire::connect(server.addr).ask(set) == r#"{"ok":null}"#).then_some(()));
     assert_eq!(run(here.path(), &["verify"]).0, Some(1), "the member runs");

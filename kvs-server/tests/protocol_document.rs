@@ -70,9 +70,9 @@ fn documented_exchanges_with_authentication_and_sled_match_the_server() {
 fn documented_exchanges_with_shards_match_the_server() {
     let [first, first_peer, second, second_peer] = [(); 4].map(|()| kvs_testing::free_address());
     let start = |addr, peer, role: &str| {
-        let (here, flags) =
-            (tempdir().unwrap(), format!("--replication-members {peer} --replication-self {peer} {role}"));
-        let flags = format!("--addr {addr} --admin-addr 127.0.0.1:0 {flags}");
+        let here = tempdir().unwrap();
+        let group = kvs_testing::Group::at([peer]).flags(0).join(" ");
+        let flags = format!("--addr {addr} --admin-addr 127.0.0.1:0 {group} {role}");
         (Process::spawn(support::command().current_dir(here.path()).args(flags.split(' '))), here)
     };
     let groups = format!("--shards-count 2 --shards-groups {first}={first_peer},{second}={second_peer}");

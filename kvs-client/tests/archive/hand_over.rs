@@ -13,13 +13,13 @@ use kvs_objects::archive::{Catalogue, Directory, End, time};
 use kvs_protocol::hand_over::Following;
 use kvs_protocol::status::Status;
 use kvs_testing::resp::{Client, Reply, is_error};
-use kvs_testing::{Running, try_http_get};
+use kvs_testing::{Group, Running, try_http_get};
 
 use super::{Scene, content, progress, ready, spawn};
 use crate::support::s3::S3;
 use crate::support::shards::Shards;
 use crate::support::terminal::Terminal;
-use crate::support::{Server, free_address, until};
+use crate::support::{Server, free_address, until, until_slowly};
 
 /// A running `kvs-server restore --standby`.
 struct Standby {
@@ -56,17 +56,15 @@ impl Standby {
 fn archive(scene: &Scene, server: &Server) -> Running {
     let archiver = scene.start_archiver(server.addr, "--interval 100ms");
     let now = time::now();
-    until("the archive works", || {
+    until_slowly("the archive works", || {
         progress(server.addr).filter(|it| it.problem.is_none())?.range_ms.filter(|it| it.1 > now)
     });
     archiver
 }
 
-/// Starts a member of a group. `store` may be empty.
-fn member(scene: &Scene, directory: &str, (own, all): (&str, &str), store: &str) -> Server {
-    let mut flags = vec!["--replication-members", all, "--replication-self", own];
-    flags.extend(["--store", store].into_iter().filter(|_| !store.is_empty()));
-    Server::start_with(&scene.path(directory), &flags)
+/// Starts the only member of a group in the directory `east`.
+fn start_east(scene: &Scene, group: &Group) -> Server {
+    Server::start_member(&scene.path("east"), group, 0, &[])
 }
 
 /// Increments a counter until the store is sealed. Returns the last acknowledged value.
@@ -110,11 +108,9 @@ fn is_sealed(server: &Server) {
 
 #[test]
 fn a_store_goes_to_another_namespace_and_back_under_load() {
-    let (scene, peer) = (Scene::new(None), || free_address().to_string());
-    let start = |directory: &str, name: &str, peer: String| {
-        ready(member(&scene, directory, (&peer, &peer), &format!("{name}/orders")))
-    };
-    let (mut server, mut total) = (start("0", "east", peer()), 0);
+    let scene = Scene::new(None);
+    let start = |directory: &str, name: &str| scene.named_member(directory, &format!("{name}/orders"));
+    let (mut server, mut total) = (start("0", "east"), 0);
     // The second standby with the name west must ignore the first hand-over.
     for (directory, name) in [("1", "west"), ("2", "east"), ("3", "west")] {
         let _archiver = archive(&scene, &server);
@@ -125,7 +121,7 @@ fn a_store_goes_to_another_namespace_and_back_under_load() {
         (0..2).for_each(|_| drop(server.succeed(&format!("hand-over --to {name}"))));
         total = counters.into_iter().map(|counter| counter.join().unwrap()).fold(total, i64::max);
         standby.finishes();
-        server = start(directory, name, peer());
+        server = start(directory, name);
         total += 1;
         assert_eq!(Client::connect(server.addr).run("INCR counter"), Reply::Number(total));
     }
@@ -137,9 +133,10 @@ fn a_store_goes_to_another_namespace_and_back_under_load() {
 
 #[test]
 fn a_hand_over_survives_the_death_of_its_command_archiver_members_and_standby() {
-    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
-    let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");
-    let members = peers.each_ref().map(start).map(ready);
+    let group = Group::of(3);
+    let scene = Scene::new(None);
+    let start = |number| scene.member_of(&group, number, &[]);
+    let members = [0, 1, 2].map(start).map(ready);
     drop(archive(&scene, &members[0]));
     Standby::start(&scene, "west", "west").reaches(0);
     members[0].succeed("set counter 0");
@@ -150,7 +147,7 @@ fn a_hand_over_survives_the_death_of_its_command_archiver_members_and_standby() 
     drop(members);
 
     // The founder, which was the leader, stays away.
-    let members = [&peers[1], &peers[2]].map(start);
+    let members = [1, 2].map(start);
     members.iter().for_each(is_sealed);
     let (standby, _archiver) =
         (Standby::start(&scene, "west", "west"), scene.start_archiver(members[0].addr, "--interval 50ms"));
@@ -188,7 +185,9 @@ fn a_restore_cancels_a_hand_over_whose_standby_has_failed() {
     // A copy of the manifest can neither take the path nor hand it over.
     let staging = scene.member("staging");
     let second = scene.start_archiver(staging.addr, "--interval 50ms");
-    until("the copy reports its mistake", || progress(staging.addr)?.problem.filter(|it| it.contains("handed over")));
+    until_slowly("the copy reports its mistake", || {
+        progress(staging.addr)?.problem.filter(|it| it.contains("handed over"))
+    });
     staging.run(["hand-over", "--to", loser]).assert_fails_naming(6, &["another store"]);
     staging.succeed("set still serving");
 
@@ -212,8 +211,9 @@ fn restore_is_refused(scene: &Scene, source: &str, cause: &str) {
 
 #[test]
 fn no_restore_and_no_recovery_lifts_the_seal_when_the_standby_has_taken_over() {
-    let (scene, peer) = (Scene::new(None), free_address().to_string());
-    let east = ready(member(&scene, "east", (&peer, &peer), ""));
+    let group = Group::of(1);
+    let scene = Scene::new(None);
+    let east = ready(start_east(&scene, &group));
     let archiver = archive(&scene, &east);
     seal(&east, "west");
     east.succeed("hand-over --to west");
@@ -227,11 +227,11 @@ fn no_restore_and_no_recovery_lifts_the_seal_when_the_standby_has_taken_over() {
     restore_is_refused(&scene, "backup", "whether that standby serves");
 
     scene.succeed("kvs-server recover --data-dir east");
-    let group = format!("--replication-members {peer} --replication-self {peer}");
-    let start = scene.run(&format!("kvs-server --addr 127.0.0.1:0 --data-dir east {group}"));
+    let flags = group.flags(0).join(" ");
+    let start = scene.run(&format!("kvs-server --addr 127.0.0.1:0 --data-dir east {flags}"));
     assert!(start.errors.contains("was handed over to west"), "{}", start.errors);
     fs::remove_file(scene.path("east/raft/LEAVE")).unwrap();
-    is_sealed(&member(&scene, "east", (&peer, &peer), ""));
+    is_sealed(&start_east(&scene, &group));
 }
 
 /// The `--timeline` that a forced hand-over asks for.
@@ -268,7 +268,9 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
     let east = scene.member("east");
     // With this interval, the archiver waits for 72 s.
     let archiver = scene.start_archiver(east.addr, "--interval 2s");
-    until("east waits", || progress(east.addr)?.problem.filter(|it| it.contains("was restored from this archive")));
+    until_slowly("east waits", || {
+        progress(east.addr)?.problem.filter(|it| it.contains("was restored from this archive"))
+    });
     force(&scene);
     is_sealed(&east);
     east.run(["hand-over", "--to", "west"]).assert_fails_naming(7, &["was forced"]);
@@ -285,7 +287,9 @@ fn a_restored_store_that_waits_for_the_path_is_sealed_by_a_forced_hand_over() {
 fn waiting_empty_store(scene: &Scene) -> (Server, Running) {
     let empty = scene.member("empty");
     let archiver = scene.start_archiver(empty.addr, "--interval 2s");
-    until("the empty store waits", || progress(empty.addr)?.problem.filter(|it| it.contains("has started empty")));
+    until_slowly("the empty store waits", || {
+        progress(empty.addr)?.problem.filter(|it| it.contains("has started empty"))
+    });
     (empty, archiver)
 }
 
@@ -307,7 +311,7 @@ fn an_empty_store_keeps_serving_if_the_owner_of_the_path_has_run_beside_it() {
     let east = scene.member("east");
     drop(archive(&scene, &east));
     let (staging, _waiting) = waiting_empty_store(&scene);
-    let reports = |words| until(words, || progress(staging.addr)?.problem.filter(|it| it.contains(words)));
+    let reports = |words| until_slowly(words, || progress(staging.addr)?.problem.filter(|it| it.contains(words)));
     let _archiver = archive(&scene, &east);
     reports("another store, which writes");
     force(&scene);
@@ -390,15 +394,16 @@ fn the_admin_port_cannot_block_a_standby_that_has_no_operator() {
 
 #[test]
 fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
-    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
-    let start = |peer: &String| member(&scene, peer, (peer, &peers.join(",")), "");
-    let members = peers.each_ref().map(start).map(ready);
+    let group = Group::of(3);
+    let scene = Scene::new(None);
+    let start = |number| scene.member_of(&group, number, &[]);
+    let members = [0, 1, 2].map(start).map(ready);
     members[0].succeed("set all vote");
     drop(members);
-    let members = [&peers[0], &peers[1]].map(start).map(ready);
+    let members = [0, 1].map(start).map(ready);
     let _archiver = archive(&scene, &members[0]);
     let standby = Standby::start(&scene, "west", "west");
-    until("the hand-over is refused for the missing member", || {
+    until_slowly("the hand-over is refused for the missing member", || {
         let outcome = members[0].run(["hand-over", "--to", "west"]);
         assert_ne!(outcome.code, Some(0));
         outcome.errors.contains("has not reported its version").then_some(())
@@ -411,15 +416,15 @@ fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
 #[test]
 fn a_store_that_returns_without_the_member_of_its_archiver_is_sealed() {
     let scene = Scene::new(None);
-    let peers = [(); 3].map(|()| free_address().to_string());
+    let group = Group::of(3);
     let addresses = [(); 3].map(|()| free_address());
     let start = |number: usize| {
-        let group = format!("--replication-members {} --replication-self {}", peers.join(","), peers[number]);
-        spawn(&mut scene.command(&format!("kvs-server --addr {} --data-dir east-{number} {group}", addresses[number])))
+        let flags = group.flags(number).join(" ");
+        spawn(&mut scene.command(&format!("kvs-server --addr {} --data-dir east-{number} {flags}", addresses[number])))
     };
     let read = |addr: &SocketAddr| scene.run(&format!("kvs-client --addr {addr} count"));
     let members = [0, 1, 2].map(start);
-    until("all members serve", || addresses.iter().all(|addr| read(addr).code == Some(0)).then_some(()));
+    until_slowly("all members serve", || addresses.iter().all(|addr| read(addr).code == Some(0)).then_some(()));
     let archiver = scene.start_archiver(addresses[0], "--interval 50ms");
     scene.wait_until_archived();
     drop((archiver, members));
@@ -428,7 +433,7 @@ fn a_store_that_returns_without_the_member_of_its_archiver_is_sealed() {
 
     let _members = [1, 2].map(start);
     let _archiver = scene.start_archiver(addresses[0], "--interval 50ms");
-    until("east is sealed", || read(&addresses[1]).errors.contains("READONLY").then_some(()));
+    until_slowly("east is sealed", || read(&addresses[1]).errors.contains("READONLY").then_some(()));
 }
 
 #[test]
@@ -476,15 +481,14 @@ fn the_directory_of_a_standby_outlasts_its_archive_and_starts_no_empty_store() {
 /// Seals a store, and checks that it ends waits and closes connections. Returns its response to `/readyz`.
 fn seal_with_clients(more_flags: &[&str]) -> (u16, String) {
     let scene = Scene::new(None);
-    let peer = free_address().to_string();
     let admin = free_address();
-    let flags = ["--replication-members", &peer, "--replication-self", &peer, "--admin-addr", &admin.to_string()];
-    let server = ready(Server::start_with(&scene.path("east"), &[&flags, more_flags].concat()));
+    let flags = ["--admin-addr", &admin.to_string()];
+    let server = ready(Server::start_member(&scene.path("east"), &Group::of(1), 0, &[&flags, more_flags].concat()));
     let mut worker = Client::connect(server.addr);
     let mut idle = Client::connect(server.addr);
     let waiting = thread::spawn(move || worker.try_ask(&["BRPOP", "jobs", "0"]));
     let clients = || server.run(["redis", "INFO", "clients"]);
-    until("the worker waits", || clients().text().contains("blocked_clients:1").then_some(()));
+    until_slowly("the worker waits", || clients().text().contains("blocked_clients:1").then_some(()));
     seal(&server, "west");
     assert!(waiting.join().unwrap().is_none_or(|reply| is_error(&reply, "READONLY ")));
     until("the connection is closed", || idle.try_ask(&["PING"]).is_none().then_some(()));
@@ -504,8 +508,8 @@ fn clients_leave_a_sealed_kvsstore_although_its_pod_stays_ready() {
 }
 
 fn force_and_return(scene: &Scene) {
-    let peer = free_address().to_string();
-    let start = || member(scene, "east", (&peer, &peer), "");
+    let group = Group::of(1);
+    let start = || start_east(scene, &group);
     let east = ready(start());
     east.succeed("set archived write");
     let expected = content(&east);

@@ -10,11 +10,11 @@ use kvs_objects::archive::changes::{Digest, Event, Line, State};
 use kvs_objects::archive::time;
 use kvs_protocol::shards::Moved;
 use kvs_testing::resp::{Client, Reply, error};
-use kvs_testing::sized;
+use kvs_testing::{Group, sized, take_permit};
 
 use super::{Scene, content, moment, ready};
 use crate::support::shards::Shards;
-use crate::support::{Server, free_address, until};
+use crate::support::{Server, until, until_slowly};
 
 /// Each type, and the command that adds an element or a byte.
 const TYPES: [(&str, &str); 6] = [
@@ -113,15 +113,14 @@ impl Model {
 
 #[test]
 fn the_history_of_each_type_equals_the_model_through_failovers() {
-    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
-    let start = |peer: &String| {
-        Server::start_with(&scene.path(peer), &["--replication-members", &peers.join(","), "--replication-self", peer])
-    };
-    let mut members = Vec::from(peers.each_ref().map(start).map(ready));
+    let group = Group::of(3);
+    let scene = Scene::new(None);
+    let start = |number| scene.member_of(&group, number, &[]);
+    let mut members = Vec::from([0, 1, 2].map(start).map(ready));
     let (_archiver, mut model) = (scene.archive(&members[0], "1d"), Model::new());
     model.write(&[members[0].addr]);
     let leads = |member: &Server| member.run(["status", "-o", "json"]).text().contains(r#""role":"leader""#);
-    members.remove(until("a member leads", || members.iter().position(leads))).kill();
+    members.remove(until_slowly("a member leads", || members.iter().position(leads))).kill();
     members[0].succeed("set after the-failover");
     model.write(&[members[0].addr]);
     model.check(&scene);
@@ -149,7 +148,8 @@ fn the_history_of_each_type_equals_the_model_through_a_move() {
 
 #[test]
 fn a_history_names_expiry_eviction_and_flush_and_has_no_values_unasked() {
-    let (scene, peer) = (Scene::new(None), free_address());
+    take_permit();
+    let scene = Scene::new(None);
     let fill = |server: &Server, numbers: std::ops::Range<u32>| {
         let (mut client, value) = (Client::connect(server.addr), "x".repeat(256 << 10));
         numbers.for_each(|number| drop(client.ask(&["SET", &number.to_string(), &value])));
@@ -159,10 +159,8 @@ fn a_history_names_expiry_eviction_and_flush_and_has_no_values_unasked() {
     single.succeed("--db 1 set key cached");
     fill(&single, 0..127);
     single.kill();
-    let flags = format!(
-        "--replication-members {peer} --replication-self {peer} --cache-databases 1 --cache-max-data-bytes 33554432"
-    );
-    let server = ready(Server::start_with(&scene.path("data"), &Vec::from_iter(flags.split(' '))));
+    let flags = ["--cache-databases", "1", "--cache-max-data-bytes", "33554432"];
+    let server = ready(Server::start_member(&scene.path("data"), &Group::of(1), 0, &flags));
     let (_archiver, mut client) = (scene.archive(&server, "1d"), Client::connect(server.addr));
     client.ask(&[&b"SET"[..], b"\xff\"", b"key"]);
     client.run("SET key secret PX 50");

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use kvs_protocol::status::Status;
 use kvs_testing::resp::{Client, Reply};
-use kvs_testing::{Running, try_http_get};
+use kvs_testing::{Group, Running, Timers, try_http_get};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Scene, progress, ready};
 use crate::support::shards::Shards;
-use crate::support::{Server, free_address, until};
+use crate::support::{Server, until, until_slowly};
 
 /// Part of the warning of a member that has waited in vain.
 const WARNING: &str = "the archive may lack the last writes";
@@ -58,15 +58,10 @@ impl Writer {
 
 impl Scene {
     fn archived_group(&self, size: usize) -> Vec<Server> {
-        let peers: Vec<_> = (0..size).map(|_| free_address().to_string()).collect();
-        let start = |peer: &String| {
-            let flags = format!(
-                "--replication-members {} --replication-self {peer} --replication-archived --admin-addr 127.0.0.1:0",
-                peers.join(",")
-            );
-            Server::start_with(&self.path(peer), &Vec::from_iter(flags.split(' ')))
-        };
-        let members: Vec<_> = peers.iter().map(start).collect();
+        // These tests depend on the time limits of a shutdown.
+        let group = Group::of(size).with_timers(Timers::Production);
+        let flags = ["--replication-archived", "--admin-addr", "127.0.0.1:0"];
+        let members: Vec<_> = (0..size).map(|number| self.member_of(&group, number, &flags)).collect();
         for member in &members {
             until("all members vote and respond", || {
                 let group = status(member)?.replication?;
@@ -180,7 +175,7 @@ fn an_idle_shard_does_not_cut_off_the_last_writes_of_another_one() {
     let scene = Scene::new(None);
     let shards = Shards::new(2).start_all(scene.here.path(), "live-");
     let _archiver = scene.slow_archiver(&shards[0]);
-    until("shard 1 has a report", || progress(shards[1].addr));
+    until_slowly("shard 1 has a report", || progress(shards[1].addr));
     // This key belongs to shard 1.
     let writer = Writer::start(shards[1].addr, "a");
     stop(shards);

@@ -15,11 +15,11 @@ use std::time::Duration;
 use kvs_objects::archive::{Until, time};
 use kvs_protocol::archive::Lead;
 use kvs_testing::resp::{Client, ok};
-use kvs_testing::{Running, ServerProcess, sized};
+use kvs_testing::{Group, Running, ServerProcess, sized};
 use serde_json::Value;
 
 use super::{Scene, progress};
-use crate::support::{free_address, until};
+use crate::support::{free_address, until_slowly};
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -110,12 +110,10 @@ impl World {
     }
 
     fn serve(&self, directory: &str, [addr, peer]: [SocketAddr; 2]) -> ServerProcess {
-        let line = format!(
-            "kvs-server --addr {addr} --data-dir {directory} --replication-members {peer} --replication-self {peer} \
-             --admin-addr 127.0.0.1:0"
-        );
+        let flags = Group::at([peer]).flags(0).join(" ");
+        let line = format!("kvs-server --addr {addr} --data-dir {directory} {flags} --admin-addr 127.0.0.1:0");
         let server = ServerProcess::spawn(self.scene.command(&line).env("LD_PRELOAD", self.scene.path("ahead.so")));
-        until("the server is ready", || {
+        until_slowly("the server is ready", || {
             (self.scene.run(&format!("kvs-client --addr {addr} count")).code == Some(0)).then_some(())
         });
         server
@@ -134,7 +132,7 @@ impl World {
 
     fn wait_until_archived(&self) {
         let since = time::now() + Lead::TOLERANCE_MS;
-        until("the status says that the archive is current", || {
+        until_slowly("the status says that the archive is current", || {
             progress(self.addresses[0]).filter(|it| !it.is_halted && it.range_ms.is_some_and(|(_, end)| end > since))
         });
     }
@@ -233,7 +231,7 @@ impl World {
         let copy = self.serve("copy", [free_address(), free_address()]);
         assert_eq!(Client::connect(copy.addr).run("SET of-the-copy value"), ok());
         let _archiver = self.scene.start_archiver(copy.addr, "--interval 500ms");
-        until("the copy reports its mistake", || {
+        until_slowly("the copy reports its mistake", || {
             progress(copy.addr)?.fault(time::now()).filter(|it| it.contains("another store"))
         });
     }

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Scene, WRITES, content, moment, progress, spawn};
 use crate::support::shards::Shards;
-use crate::support::{Server, programs, run, until};
+use crate::support::{Server, programs, run, until, until_slowly};
 
 /// The fields of a hash that is larger than the queue of an import.
 const FIELDS: i64 = 1_500;
@@ -110,7 +110,7 @@ fn an_earlier_flush_does_not_stand_in_for_one_that_the_archiver_has_missed() {
     let flush = |value| [&format!("set job {value}"), "redis FLUSHALL"].map(|line| server.succeed(line));
     flush("monday");
     scene.wait_until_archived();
-    until("the store knows its archive", || progress(server.addr)?.range_ms);
+    until_slowly("the store knows its archive", || progress(server.addr)?.range_ms);
     drop(archiver);
     flush("tuesday");
     scene.restore_keys(&server, "--from TARGET --until before-flush --db 0 --yes", 7, "may lack the last flush");
@@ -139,7 +139,7 @@ fn a_restore_warns_of_the_archive_of_another_store() {
     let _archivers = [0, 1].map(|number| scenes[number].archive(&servers[number], "1d"));
     servers[0].succeed("set cart value");
     for (server, warns) in servers.iter().zip([false, true]) {
-        until("the store reports its archive", || progress(server.addr)?.range_ms);
+        until_slowly("the store reports its archive", || progress(server.addr)?.range_ms);
         let said = scenes[0].restore_keys(server, "--from TARGET --until latest --key cart --replace", 1, "keys: ");
         assert_eq!(said.contains("may belong to another store"), warns, "{said}");
     }

@@ -24,8 +24,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+use std::time::Duration;
 
-use kvs_testing::{ServerProcess, clean_command};
+use kvs_testing::{Group, ServerProcess, clean_command, until_within};
 pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, tool, until};
 
 /// The exit code and output of a command.
@@ -110,6 +111,12 @@ pub fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome 
     Outcome { code: output.status.code(), output: output.stdout, errors }
 }
 
+/// Like [`until`], with long pauses. It is for checks that start a program, which would otherwise occupy a whole core.
+#[track_caller]
+pub fn until_slowly<T>(what: &str, check: impl FnMut() -> Option<T>) -> T {
+    until_within(TIMEOUT, Duration::from_millis(100), what, check)
+}
+
 /// The directory of the built programs.
 pub fn programs() -> &'static Path {
     server_program().parent().unwrap()
@@ -170,6 +177,13 @@ impl Server {
         command.args(flags).arg("--data-dir").arg(directory);
         let process = ServerProcess::spawn(&mut command);
         Self { addr: process.addr, process }
+    }
+
+    /// Like [`start_with`](Self::start_with), for the member of `group` with this number.
+    pub fn start_member(directory: &Path, group: &Group, number: usize, flags: &[&str]) -> Self {
+        let mut all = group.flags(number);
+        all.extend(flags.iter().map(ToString::to_string));
+        Self::start_with(directory, &all)
     }
 
     /// Builds a `kvs-client` command with `arguments` that connects to this server.

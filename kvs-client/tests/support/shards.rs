@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use kvs_testing::Group;
 use serde_json::Value;
 
-use super::{Server, free_address, until};
+use super::{Server, free_address, until_slowly};
 
 /// The addresses of the shards of a store.
 pub struct Shards {
@@ -33,8 +34,8 @@ impl Shards {
             0 => format!("--store shop/orders --shards-count {} --shards-groups {}", self.count, groups.join(",")),
             _ => format!("--store shop/orders-s{shard} --shards-number {shard}"),
         };
-        let flags = format!("--addr {addr} --replication-members {peer} --replication-self {peer} {role}");
-        Server::start_with(data, &flags.split(' ').collect::<Vec<_>>())
+        let flags = format!("--addr {addr} {role}");
+        Server::start_member(data, &Group::at([peer]), 0, &flags.split(' ').collect::<Vec<_>>())
     }
 
     /// The same store with fewer shards.
@@ -46,7 +47,9 @@ impl Shards {
     pub fn start_all(&self, here: &Path, prefix: &str) -> Vec<Server> {
         let start = |shard| self.start(shard, &here.join(format!("{prefix}{shard}")));
         let servers: Vec<_> = (0..self.clients.len()).map(start).collect();
-        servers.iter().for_each(|server| until("each shard has its slots", || self.is_settled(server).then_some(())));
+        servers
+            .iter()
+            .for_each(|server| until_slowly("each shard has its slots", || self.is_settled(server).then_some(())));
         servers
     }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use kvs_monitoring::dashboards;
 use kvs_monitoring::prometheus::Prometheus;
 use kvs_monitoring::rules::rule_file;
-use kvs_testing::free_address;
+use kvs_testing::Group;
 use tempfile::tempdir;
 
 use super::{ARCHIVE_ALERTS, SCALE};
@@ -22,9 +22,9 @@ fn last_in(directory: &Path, back: usize) -> PathBuf {
 #[test]
 #[ignore = "needs Prometheus"]
 fn a_missing_archiver_and_a_missing_object_raise_the_alerts_of_the_archive() {
-    let (directory, peer) = (tempdir().unwrap(), free_address().to_string());
-    let flags = ["--replication-members", &peer, "--replication-self", &peer, "--replication-archived=true"];
-    let mut server = Server::start("orders", None, None, &flags);
+    let directory = tempdir().unwrap();
+    let mut server = Server::start("orders", None, None, &["--replication-archived=true"]);
+    server.join(&Group::of(1), 0);
     server.run();
     let prometheus = Prometheus::start(directory.path(), &[server.target()], &rule_file(SCALE)).unwrap();
     let expect = |wanted: &[&str]| {

@@ -3,7 +3,7 @@
 use kvs_monitoring::dashboards;
 use kvs_monitoring::prometheus::Prometheus;
 use kvs_monitoring::rules::rule_file;
-use kvs_testing::free_address;
+use kvs_testing::{Group, free_address};
 use tempfile::tempdir;
 
 use super::{SCALE, SHARD_ALERTS};
@@ -15,7 +15,9 @@ fn a_missing_shard_raises_the_alerts_of_shards() {
     let directory = tempdir().unwrap();
     let peers = [(); 2].map(|()| free_address().to_string());
     let shard = |name, peer: &str, flags: &[&str]| {
-        Server::start(name, None, None, &[&["--replication-members", peer, "--replication-self", peer], flags].concat())
+        let mut server = Server::start(name, None, None, flags);
+        server.join(&Group::at([peer]), 0);
+        server
     };
     let mut second = shard("orders-s1", &peers[1], &["--shards-number", "1"]);
     let mut first = shard("orders", &peers[0], &["--config", "{directory}/kvs.yaml"]);

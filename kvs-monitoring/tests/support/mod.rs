@@ -25,7 +25,7 @@ use std::time::Duration;
 use kvs_load::{Group, Load, Wire};
 use kvs_monitoring::prometheus::{Target, tool};
 use kvs_operator::metrics::Metrics;
-use kvs_testing::{Running, ServerProcess, clean_command, free_address};
+use kvs_testing::{Running, ServerProcess, Timers, clean_command, free_address};
 pub use kvs_testing::{program, say};
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
@@ -143,14 +143,20 @@ impl Server {
         if let Some(place) = self.arguments.iter().position(|argument| argument == "--sync") {
             self.arguments.drain(place..place + 2);
         }
-        let addresses = [(); 3].map(|()| free_address().to_string());
-        let members = addresses.join(",");
-        let arguments = |number: usize| ["--replication-members", &members, "--replication-self", &addresses[number]];
-        self.arguments.extend(arguments(0).map(str::to_owned));
+        // The alerts depend on the timers. These tests mostly wait for Prometheus, so they take no permit.
+        let group = kvs_testing::Group::at([(); 3].map(|()| free_address())).with_timers(Timers::Production);
+        self.join(&group, 0);
         for number in [1, 2] {
             let name = format!("{}-{number}", self.name).leak();
-            self.peers.push(Self::start(name, None, self.library.as_deref(), &arguments(number)));
+            let mut peer = Self::start(name, None, self.library.as_deref(), &[]);
+            peer.join(&group, number);
+            self.peers.push(peer);
         }
+    }
+
+    /// Makes this server a member of a group, before its first start.
+    pub fn join(&mut self, group: &kvs_testing::Group, number: usize) {
+        self.arguments.extend(group.flags(number));
     }
 
     /// Starts the members of a replicated store, and waits until they serve requests.

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use kvs_testing::Timers;
 use serde_json::{Value, json};
 
 use crate::replication::clients::{Client, ask, command, work_during};
@@ -24,7 +25,8 @@ const RELEASE: &str =
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
-    let members = Members::new(tempfile::tempdir().unwrap(), None, 5);
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, 5);
+    members.timers = Timers::Production;
     members.listed.store(0, Ordering::SeqCst);
     members.start_one(0);
     Client::new(&members, 0).ask(&json!({"set": {"key": "old", "value": "kept"}})).unwrap();
@@ -129,7 +131,7 @@ fn assert_sum(members: &Members, restarts: &[(u64, Duration)]) {
 #[test]
 #[ignore = "a busy machine causes elections; make test-long SUITE=member-faults runs it alone"]
 fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     let file = members.directory.path().join("secret");
     let (old, new) = (std::fs::read_to_string(&file).unwrap(), "another secret of the members of a test");
     let mut restarts = Vec::new();

@@ -1,6 +1,7 @@
 //! A follower's clock is wrong for a moment. Only the leader's clock may decide when keys expire.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use kvs_testing::take_permit;
 use serde_json::json;
 
 use crate::replication::clients::{ask, command};
@@ -78,11 +79,13 @@ fn try_with_wrong_clock(error_seconds: i32) -> Option<()> {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_followers_clock_that_is_ahead_is_reported_and_changes_no_expiry() {
+    take_permit();
     until("the test runs without an election", || try_with_wrong_clock(ERROR_SECONDS));
 }
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_followers_clock_that_is_behind_is_reported_and_changes_no_expiry() {
+    take_permit();
     until("the test runs without an election", || try_with_wrong_clock(-ERROR_SECONDS));
 }

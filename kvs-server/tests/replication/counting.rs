@@ -106,7 +106,7 @@ fn the_dump_of_a_members_backup_has_only_the_keys_of_clients() {
 #[test]
 #[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn counting_does_not_read_all_keys() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     (0..MANY_KEYS / BATCH).for_each(|batch| set_keys(&members, batch * BATCH..(batch + 1) * BATCH));
     let fastest = |count: &dyn Fn()| {
         let times = [(); 5].map(|()| {

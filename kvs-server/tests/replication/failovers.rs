@@ -91,7 +91,7 @@ fn each_job_is_popped_once_with_round_trips_of_50_ms_and_slow_fsyncs() {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_that_stays_without_a_leader_closes_its_connections() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     let mut client = Client::connect(members.addrs[0]);
     assert_eq!(ask(&mut client, &["SET", "key", "value"]), ok());
     (1..MEMBERS).for_each(|number| members.take(number).kill());

@@ -11,6 +11,7 @@ use std::sync::RwLock;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use kvs_testing::{Group, Timers, take_permit};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -71,21 +72,41 @@ pub(crate) struct Members {
     pub(crate) program: PathBuf,
     /// Additional arguments of a starting member.
     pub(crate) arguments: Vec<&'static str>,
+    /// The timers of a starting member, unless `arguments` sets a round trip.
+    pub(crate) timers: Timers,
 }
 
 impl Members {
+    /// Starts three members with patient timers.
     pub(crate) fn start() -> Self {
-        Self::start_in(tempfile::tempdir().unwrap(), None)
-    }
-
-    pub(crate) fn start_in(directory: TempDir, network: Option<Network>) -> Self {
-        let members = Self::new(directory, network, MEMBERS);
+        let members = Self::new(tempfile::tempdir().unwrap(), None, MEMBERS);
         members.start_all();
         members
     }
 
-    /// Chooses addresses for `count` servers without starting them.
+    /// Starts three members for a test of timing, or for a test with many failovers.
+    pub(crate) fn start_with_production_timers() -> Self {
+        Self::start_in(tempfile::tempdir().unwrap(), None)
+    }
+
+    /// Starts three members on prepared disks or in a network, with production's timers.
+    pub(crate) fn start_in(directory: TempDir, network: Option<Network>) -> Self {
+        let mut members = Self::new(directory, network, MEMBERS);
+        members.timers = Timers::Production;
+        members.start_all();
+        members
+    }
+
+    /// Chooses addresses for `count` servers without starting them. Several servers first wait for a permit.
     pub(crate) fn new(directory: TempDir, network: Option<Network>, count: usize) -> Self {
+        if count > 1 {
+            take_permit();
+        }
+
+        // Faults of a network test the timers. In the tests of upgrades, release 0.2.0 has no setting for them.
+        let is_upgrade = std::env::var_os("KVS_SERVER_PREVIOUS").is_some();
+        let timers = if network.is_some() || is_upgrade { Timers::Production } else { Timers::Patient };
+
         let loopback = own_address();
         let address = |number: usize, first_port: u16| {
             let host = if network.is_some() { Network::address(number) } else { loopback };
@@ -95,7 +116,7 @@ impl Members {
         std::fs::write(directory.path().join("secret"), "a secret of the members of a test").unwrap();
         let processes = (0..count).map(|_| RwLock::default()).collect();
         let (program, arguments) = (server_program(), Vec::new());
-        Self { directory, addrs, peers, processes, listed: count.into(), network, program, arguments }
+        Self { directory, addrs, peers, processes, listed: count.into(), network, program, arguments, timers }
     }
 
     pub(crate) fn wait_until_ready(&self) {
@@ -131,8 +152,9 @@ impl Members {
         // Compacts early, so that a copy of the store is not much larger than its values.
         command.args(["--compaction-dead-percent", "12"]);
         if !list.is_empty() {
-            command.args(["--replication-members", &list.join(","), "--replication-secret-file", "secret"]);
-            command.args(["--replication-self", &self.name(number)]);
+            let has_round_trip = self.arguments.iter().any(|it| it.starts_with("--replication-round-trip-ms"));
+            let group = Group::at(list).with_timers(if has_round_trip { Timers::Production } else { self.timers });
+            command.args(group.flags_at(&self.name(number))).args(["--replication-secret-file", "secret"]);
         }
         if self.network.is_some() {
             command.arg("--allow-unauthenticated");

@@ -26,7 +26,7 @@ fn set(members: &Members, key: &str, value: &str) {
 
 /// Applies `change` to a follower twice: while both other members run, and while only one of them runs.
 fn assert_noticed(change: Change) {
-    let mut members = Members::start();
+    let mut members = Members::start_with_production_timers();
     members.wait_until_whole();
     set(&members, "marker", MARKER);
     for has_majority in [true, false] {

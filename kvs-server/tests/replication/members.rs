@@ -23,7 +23,7 @@ const AWAY: Duration = Duration::from_millis(2_000);
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     let wanted = sized(2_000, 15_000, 500_000);
     let (mut kills, mut pauses) = (0, 0);
     work_during(&members, |histories| {
@@ -59,7 +59,7 @@ fn set_until_acknowledged(client: &mut Wire) {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     let set = json!({"set": {"key": "k", "value": "v"}}).to_string();
     let mut attempts = 0;
     let (mut client, other) = until("the leader is killed while a forwarded set is pending", || {
@@ -104,7 +104,7 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_is_not_ready_while_it_has_no_leader() {
     // The remaining member is first the former leader, and then a follower.
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     for place in [0, 1] {
         let last = (members.leader() + place) % MEMBERS;
         let others = [1, 2].map(|step| (last + step) % MEMBERS);

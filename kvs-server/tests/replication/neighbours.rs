@@ -22,8 +22,7 @@ const fn stores(mebibytes: u64) -> [(usize, u64); 2] {
 /// Starts a store whose members have volumes of this size.
 fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Members, Vec<LoopMount>) {
     let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
-    let timing: &[&str] = if count == 1 { &[] } else { &["--replication-round-trip-ms", "500"] };
-    let members = store_of(count, &[timing, arguments].concat());
+    let members = store_of(count, arguments);
     disks.iter().enumerate().for_each(|(number, disk)| put_on(disk, &members, number));
     members.start_all();
     (members, disks)
@@ -154,7 +153,7 @@ fn tags_can_outlast_the_entries_of_a_cache_with_a_size() {
 fn the_cache_leaves_room_for_a_smaller_member_that_is_away() {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, 144).unwrap();
     // With a size, the free space of the machine's own disk does not matter.
-    let flags = ["--cache-databases=0", "--cache-max-data-bytes=1000000000", "--replication-round-trip-ms=500"];
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=1000000000"];
     let members = store_of(MEMBERS, &flags);
     put_on(&disk, &members, 2);
     members.start_all();

@@ -32,6 +32,8 @@ impl Network {
     /// Runs `test` with a new network. Uses a new thread, because the calling thread may later run other tests, which
     /// need the host's network.
     pub(crate) fn with(test: impl FnOnce(Self) + Send) {
+        // The new thread cannot take the permit for its members.
+        kvs_testing::take_permit();
         std::thread::scope(|scope| scope.spawn(|| test(Self::enter())).join().unwrap());
     }
 

@@ -128,7 +128,7 @@ pub(crate) fn check_during(members: &Members, clients: usize, faults: impl FnOnc
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn pipelined_writes_keep_their_order_through_changes_of_the_leader() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     check_during(&members, 8, || {
         for _ in 0..sized(2, 8, 50) {
             let leader = members.leader();

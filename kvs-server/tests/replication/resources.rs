@@ -11,18 +11,13 @@ use crate::support::{Process, Wire, code_of, until};
 use kvs_testing::resp::Reply::{Array, Number};
 use kvs_testing::resp::{self, Client, is_error, ok};
 
-/// Long timeouts between members, because the unoptimized server needs much time for large messages.
-fn arguments(count: usize) -> &'static [&'static str] {
-    if count == 1 { &[] } else { &["--replication-round-trip-ms", "500"] }
-}
-
 #[test]
 #[ignore = "needs root, for cgroups"]
 fn large_replies_wait_for_memory_instead_of_failing_or_exceeding_the_limit() {
     for count in [1, MEMBERS] {
         let limit = |number| ControlGroup::new(&format!("kvs-replies-{number}"), Some(64 << 20)).unwrap();
         let groups: Vec<ControlGroup> = (0..count).map(limit).collect();
-        let members = store_of(count, &[arguments(count), &["--limits-in-flight-bytes", "8000000"]].concat());
+        let members = store_of(count, &["--limits-in-flight-bytes", "8000000"]);
         members.start_all();
         for (number, group) in groups.iter().enumerate() {
             std::fs::write(group.procs_file(), members.with(number, |server| server.pid().to_string())).unwrap();
@@ -105,7 +100,7 @@ fn workers_finish_their_jobs_on_a_full_volume_while_producers_are_refused() {
     let finish = "redis.call('RPOP', 'active') redis.call('XADD', 'events', 'MAXLEN', 10, '*', 'job', 'done') return 1";
     for (count, mebibytes) in [(1, 64), (MEMBERS, 128)] {
         let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
-        let members = store_of(count, arguments(count));
+        let members = store_of(count, &[]);
         for (number, disk) in disks.iter().enumerate() {
             std::fs::create_dir(disk.directory().join("data")).unwrap();
             std::os::unix::fs::symlink(disk.directory().join("data"), members.data(number)).unwrap();

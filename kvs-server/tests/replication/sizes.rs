@@ -51,7 +51,7 @@ fn assert_large_writes_cause_no_election(members: &Members) {
 #[test]
 #[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn the_largest_transactions_cause_no_election() {
-    assert_large_writes_cause_no_election(&Members::start());
+    assert_large_writes_cause_no_election(&Members::start_with_production_timers());
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn log_mib(members: &Members, number: usize) -> u64 {
 #[test]
 #[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn the_log_stays_within_its_documented_size_while_a_member_is_down() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     members.wait_until_whole();
     let down = members.leader();
     members.take(down).kill();

@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod before_each;
+mod budget;
+mod group;
 pub mod history;
 mod hooked;
 pub mod list_append;
@@ -19,6 +21,8 @@ pub mod transcript;
 mod waiting;
 
 pub use before_each::BeforeEach;
+pub use budget::take_permit;
+pub use group::{Group, Timers};
 pub use hooked::Hooked;
 pub use network::{free_address, http_get, try_http_get};
 pub use programs::{Running, clean_command, program, tool};

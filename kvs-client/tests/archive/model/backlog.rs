@@ -7,7 +7,7 @@ use std::{fs, thread};
 use kvs_objects::archive::Until;
 use serde_json::json;
 
-use super::{Flush, Keys, KillArchiver, Restore, World, progress, until};
+use super::{Flush, Keys, KillArchiver, Restore, World, progress, until_slowly};
 use crate::support::Outcome;
 use crate::support::cluster::{Cluster, condition, pod};
 
@@ -123,7 +123,7 @@ fn flushed_world() -> World {
         world.wait_until_archived();
     }
     // A killed archiver would leave its report of the stopped server, which counts as a fault.
-    until("the archiver reports no problem", || progress(world.addresses[0]).filter(|it| it.problem.is_none()));
+    until_slowly("the archiver reports no problem", || progress(world.addresses[0]).filter(|it| it.problem.is_none()));
     world
 }
 

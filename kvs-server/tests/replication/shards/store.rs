@@ -8,6 +8,7 @@ use std::sync::RwLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_protocol::shards::Status;
+use kvs_testing::{Group, Timers, take_permit};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -39,6 +40,7 @@ fn peer(addr: SocketAddr) -> String {
 impl Store {
     /// Chooses the addresses, and starts no server.
     pub(super) fn new(members: usize, network: Option<Network>) -> Self {
+        take_permit();
         let (directory, loopback) = (tempfile::tempdir().unwrap(), own_address());
         let address = |shard: usize, member: usize| {
             let host = if network.is_some() { Network::address((shard + member) % 3) } else { loopback };
@@ -75,11 +77,12 @@ impl Store {
 
     fn command(&self, shard: usize, member: usize) -> Command {
         let (addr, mut command) = (self.addrs[shard][member], Command::new(server_program()));
-        let members: Vec<_> = self.addrs[shard].iter().copied().map(peer).collect();
+        // Shards have several members only in tests of network faults.
+        let group = Group::at(self.addrs[shard].iter().copied().map(peer)).with_timers(Timers::Production);
         command.env_clear().stdin(Stdio::null()).current_dir(&self.directory).arg("--allow-unauthenticated");
         command.args(self.arguments).arg("--data-dir").arg(self.data(shard, member));
         command.args(["--addr", &addr.to_string(), "--admin-addr", &format!("{}:0", addr.ip())]);
-        command.args(["--replication-members", &members.join(","), "--replication-self", &peer(addr)]);
+        command.args(group.flags(member));
         command.args(["--replication-secret-file", &format!("members-{shard}"), "--shards-secret-file", "shards"]);
         command.args(if shard == 0 {
             ["--config", "kvs.yaml"].map(str::to_owned)
