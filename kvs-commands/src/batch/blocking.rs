@@ -74,3 +74,79 @@ fn rehearse(command: &Command, draft: &mut Draft) -> Option<Rehearsal> {
     });
     rehearsal
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvs_engine::AttemptCause::{self, Sent, Woken};
+    use kvs_engine::{Attempt, Program as _};
+
+    use super::*;
+    use crate::testing::connection::{Connection, Route};
+    use crate::testing::host::{Store, run_batch};
+    use crate::{Batch, Request};
+
+    /// The commands that push and take a job, for each kind of queue.
+    const QUEUES: [(&str, &str); 3] = [
+        ("LPUSH list JOB", "BRPOP list 0"),
+        ("ZADD sorted 1 JOB", "BZPOPMIN sorted 0"),
+        ("XADD stream * job JOB", "XREADGROUP GROUP workers worker COUNT 1 BLOCK 0 STREAMS stream >"),
+    ];
+    /// The members, in the order in which their workers begin to wait.
+    const OLDEST_FIRST: [u64; 3] = [2, 3, 1];
+
+    fn batch(store: &Store, line: &str) -> Batch {
+        let request = Connection::new(store, Route::Direct).accept_line(line).request;
+        let Request::Command(command) = request else { panic!("not a command: {line}") };
+        Batch::of_command(command, Version::Two, Arc::clone(&store.scripts))
+    }
+
+    fn run(store: &Store, line: &str) {
+        assert!(Batch::check(run_batch(&store.engine, batch(store, line)).unwrap()).is_ok(), "{line}");
+    }
+
+    /// Makes one try for the only worker of a member.
+    fn gets_job(store: &Store, take: &str, member: u64, cause: AttemptCause) -> bool {
+        let mut batch = batch(store, take);
+        batch.set_client(member);
+        batch.set_attempt(Attempt { member, cause });
+        Wait::of(&run_batch(&store.engine, batch).unwrap()).is_none()
+    }
+
+    fn store_with_workers(take: &str) -> Store {
+        let store = Store::new();
+        run(&store, "XGROUP CREATE stream workers $ MKSTREAM");
+        for member in OLDEST_FIRST {
+            assert!(!gets_job(&store, take, member, Sent));
+        }
+        store
+    }
+
+    #[test]
+    fn single_jobs_go_round_although_the_same_worker_always_tries_first() {
+        for (push, take) in QUEUES {
+            let store = store_with_workers(take);
+            for oldest in OLDEST_FIRST.repeat(3) {
+                run(&store, push);
+                assert_eq!((1..=3).find(|member| gets_job(&store, take, *member, Woken)), Some(oldest), "{take}");
+                assert!(!gets_job(&store, take, oldest, Sent));
+            }
+        }
+    }
+
+    #[test]
+    fn several_jobs_go_to_the_oldest_workers_although_the_newest_try_first() {
+        for (push, take) in QUEUES {
+            let store = store_with_workers(take);
+            for job in ["a", "b", "c"] {
+                run(&store, &push.replace("JOB", job));
+            }
+
+            for (place, oldest) in OLDEST_FIRST.iter().enumerate() {
+                let taker = OLDEST_FIRST[place..].iter().rfind(|member| gets_job(&store, take, **member, Woken));
+                assert_eq!(taker, Some(oldest), "{take}");
+            }
+        }
+    }
+}

@@ -185,7 +185,7 @@ pub(crate) fn check_during(members: &Members, faults: impl FnOnce(&Transfers)) {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn transfers_by_scripts_keep_their_sum_while_leaders_are_killed() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     members.wait_until_whole();
     check_during(&members, |transfers| {
         for _ in 0..sized(2, 3, 30) {
@@ -205,20 +205,17 @@ fn an_endless_script_gets_an_error_changes_nothing_and_causes_no_election() {
     let members = Members::start();
     members.wait_until_whole();
     Teller::new(&members, 0, "0").insist(&["SET", "text", "kept"]);
-    let causes_no_election = || {
-        let term = members.term();
-        // One script through each member at once keeps the leader busy for longer than an election timeout.
-        let run = |member: usize| Client::connect(members.addrs[member]).try_ask(&["EVAL", ENDLESS, "2", "text", "n"]);
-        let replies = std::thread::scope(|scope| {
-            [0, 1, 2].map(|member| scope.spawn(move || run(member))).map(|client| client.join().unwrap())
-        });
-        for member in 0..MEMBERS {
-            let values = Teller::new(&members, member, "0").insist(&["MGET", "text", "n"]);
-            assert_eq!(values, Reply::Array(vec![bulk("kept"), Reply::Nil]));
-        }
-        eprintln!("term {term}, then {}: {replies:?}", members.term());
-        members.term() == term && replies.iter().all(|reply| reply.as_ref().is_some_and(|reply| is_error(reply, "ERR")))
-    };
-    // A busy machine can cause an election too, but not in every attempt.
-    assert!((0..5).any(|_| causes_no_election()));
+
+    let term = members.term();
+    // One script through each member at once keeps the leader busy for longer than an election timeout.
+    let run = |member: usize| Client::connect(members.addrs[member]).try_ask(&["EVAL", ENDLESS, "2", "text", "n"]);
+    let replies = std::thread::scope(|scope| {
+        [0, 1, 2].map(|member| scope.spawn(move || run(member))).map(|client| client.join().unwrap())
+    });
+    for member in 0..MEMBERS {
+        let values = Teller::new(&members, member, "0").insist(&["MGET", "text", "n"]);
+        assert_eq!(values, Reply::Array(vec![bulk("kept"), Reply::Nil]));
+    }
+    assert_eq!(members.term(), term, "the scripts have caused an election: {replies:?}");
+    assert!(replies.iter().all(|reply| reply.as_ref().is_some_and(|reply| is_error(reply, "ERR"))), "{replies:?}");
 }

@@ -304,7 +304,9 @@ fn large_value_without_space_does_not_block_small_values() {
         wait_until("a small value is accepted", || store.set("small", "x").is_ok());
         refused.elapsed() < SOON
     };
-    assert!((0..5).any(is_taken_soon), "small values are refused until the next regular check");
+    // A round that waits for the check ends just after it, so all later rounds would wait for a whole second.
+    let late_rounds = (0..9).filter(|round| !is_taken_soon(*round)).count();
+    assert!(late_rounds <= 4, "in {late_rounds} of 9 rounds, small values were refused until the next regular check");
 }
 
 /// A large value needs its own segment, but no file descriptor is free. The next normal segment is already prepared, so
