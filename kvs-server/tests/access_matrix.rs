@@ -417,6 +417,7 @@ fn judge_draining(cells: &[Cell]) -> Vec<Cell> {
 
 #[test]
 fn permissions_hold_for_every_verb_role_transport_and_state() {
+    kvs_testing::take_permit();
     let servers = Servers::start("16");
     for transport in [Transport::Plain, Transport::Tls] {
         let (protocol, role, state, verb) = (Protocol::Json, Role::Write, State::Straight, VerbName::Set);

@@ -149,10 +149,10 @@ fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
 /// One connection may use a quarter of `limits.inFlightBytes`.
 #[test]
 fn an_oversized_pipeline_fails_with_an_error_that_names_the_setting() {
-    const LIMIT_BYTES: usize = 16 * 1024 * 1024;
+    const LIMIT_BYTES: usize = 4 * 1024 * 1024;
     let overflow = |dialect: &Dialect, pairs: usize, value_bytes: usize| {
         let here = tempdir().unwrap();
-        let server = Process::start(here.path(), &[]);
+        let server = Process::start(here.path(), &["--limits-in-flight-bytes", &(4 * LIMIT_BYTES).to_string()]);
         let (values, last) = dialect.write_all_then_read(&server, pairs, &"x".repeat(value_bytes), || ());
         assert!((LIMIT_BYTES / value_bytes - 1..pairs).contains(&values), "{values} values were read");
         let error = last.strip_prefix(dialect.ok).unwrap_or(&last);

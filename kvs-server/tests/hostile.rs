@@ -14,12 +14,15 @@ use kvs_engine::{KvStore, KvsEngine as _, Options, SyncPolicy};
 use kvs_protocol::limits::{DEFAULT_MAX_FRAME_BYTES, HIGHEST_MAX_VALUE_BYTES};
 use kvs_server::limits::{MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
 use kvs_testing::resp::{Client, Reply, bulk, command as command_of, is_error, ok};
+use kvs_testing::take_permit;
 use rustix::process::Signal;
 use support::{PATIENCE, Process, Wire, code_of, command, until};
 use tempfile::tempdir;
 
 /// Maximum growth of a server's memory during one kind of attack, in bytes.
 const GROWTH_BYTES: usize = 128 * 1024 * 1024;
+/// The pause between two samples of a server's memory, which leaves the CPU to the server.
+const SAMPLE_PAUSE: Duration = Duration::from_millis(10);
 
 /// Checks that the server responds to another client.
 fn assert_responsive(server: &Process) {
@@ -158,11 +161,12 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
 #[test]
 fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
     const CLIENTS: usize = 40;
-    const LINE_BYTES: usize = 6_000_000;
+    const LINE_BYTES: usize = 1_500_000;
+    const LIMIT_BYTES: usize = 16 * 1024 * 1024;
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
+    let server = Process::start(here.path(), &["--limits-in-flight-bytes", &LIMIT_BYTES.to_string()]);
     let before = server.resident_bytes();
-    // Each client sends the beginning of a valid line of 6 MB. Buffering all these lines would take 240 MB.
+    // Each client sends the beginning of a valid line of 1.5 MB. Buffering all these lines would take 60 MB.
     let clients: Vec<Wire> = (0..CLIENTS).map(|_| Wire::connect(server.addr)).collect();
     let mut highest = before;
     thread::scope(|scope| {
@@ -181,6 +185,7 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
         while !senders.iter().all(thread::ScopedJoinHandle::is_finished) {
             highest = highest.max(server.resident_bytes());
             assert_responsive(&server);
+            thread::sleep(SAMPLE_PAUSE);
         }
     });
     let busy = until("clients beyond the memory limit get an error", || {
@@ -197,7 +202,7 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
     });
     assert!(refused.count() >= CLIENTS / 2);
     let grown = highest - before;
-    assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
+    assert!(grown < 3 * LIMIT_BYTES, "grown by {grown} bytes");
     drop(clients);
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
     let value = "x".repeat(1_000_000);
@@ -409,6 +414,7 @@ fn large_values_leave_no_reserved_memory_behind() {
 fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     const CLIENTS: usize = 24;
     const KEYS: usize = 12;
+    take_permit();
     let here = tempdir().unwrap();
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(here.path().join("kvs"), options).unwrap();
@@ -429,6 +435,7 @@ fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     while began.elapsed() < UNTAKEN_DEADLINE / 2 {
         highest = highest.max(server.resident_beside_files_bytes());
         assert_responsive(&server);
+        thread::sleep(SAMPLE_PAUSE);
     }
     let grown = highest - before;
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");

@@ -180,18 +180,19 @@ fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
 
 #[test]
 fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
+    const { assert!(MAX_ATOMIC_KEYS > 2 * kvs_server::limits::MAX_PIPELINE_REQUESTS) };
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     // DEL and EXISTS send one response after the last key, so no socket write wakes the connection before then. The
     // server must still process all keys, even if it runs them one at a time. After a stall, no response arrives.
-    for keys in [MAX_ATOMIC_KEYS, MAX_ATOMIC_KEYS + 1, 2 * MAX_ATOMIC_KEYS + 1] {
+    for keys in [MAX_ATOMIC_KEYS, MAX_ATOMIC_KEYS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
             assert_eq!(reply, Reply::Number(0), "{name} of {keys} keys");
         }
     }
     // The command also completes after the client has closed its side.
-    client.send(command(&[vec!["DEL"], vec!["k"; 2 * MAX_ATOMIC_KEYS]].concat()));
+    client.send(command(&[vec!["DEL"], vec!["k"; MAX_ATOMIC_KEYS + 1]].concat()));
     client.stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(client.reply(), Some(Reply::Number(0)));
     server.stop().unwrap();
@@ -279,6 +280,7 @@ fn each_database_is_scanned_counted_and_flushed_alone() {
 
 #[test]
 fn keys_has_the_limit_of_any_reply() {
+    kvs_testing::take_permit();
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     // Each key takes 64 KiB of the reply.

@@ -5,6 +5,7 @@ use crate::support;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Write as _;
 use std::net::Shutdown;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,9 +40,7 @@ pub(crate) fn receive(client: &mut Wire, directory: &Path) -> BackupEnd {
                 let path = directory.join(name.as_ref().expect("data belongs to a file"));
                 checksum = crc32c::crc32c_append(checksum, &data);
                 bytes += data.len() as u64;
-                let mut content = fs::read(&path).unwrap();
-                content.extend(data);
-                fs::write(&path, content).unwrap();
+                fs::File::options().append(true).open(path).unwrap().write_all(&data).unwrap();
             }
             Answer::Part(BackupPart::End(end)) => {
                 assert_eq!((end.files, end.bytes, end.crc32c), (files, bytes, checksum));
