@@ -84,7 +84,7 @@ fn kill_leader_under_pipelines(members: &Members, attempt: usize) -> bool {
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
 fn pipelined_gets_and_incrs_keep_true_results_through_a_kill_of_the_leader() {
-    let members = Members::start();
+    let members = Members::start_with_production_timers();
     members.wait_until_connected();
     let mut attempt = 0;
     for _ in 0..sized(2, 8, 30) {
