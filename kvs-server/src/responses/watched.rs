@@ -52,7 +52,8 @@ impl Watched {
         self.bytes.store(0, Ordering::Relaxed);
         let keys = std::mem::take(&mut *self.keys.lock().unwrap_or_else(PoisonError::into_inner));
         if self.has_refusal.swap(false, Ordering::Relaxed) {
-            let text = "EXECABORT Transaction discarded because its WATCH was refused; begin again with WATCH";
+            let text =
+                "EXECABORT Transaction discarded because an earlier WATCH of this connection was refused; try again";
             return Err(Failure { code: ErrorCode::InvalidRequest, text: text.to_owned() });
         }
         Ok(keys)
