@@ -47,6 +47,7 @@ use crate::limits::TURN_TIME;
 use crate::responses::ResponseQueue;
 use crate::responses::peer::Peer;
 use crate::socket::canonical;
+use crate::waiting::arrivals::InputWaker;
 
 use buffers::Buffers;
 use client::Client;
@@ -63,6 +64,8 @@ pub(crate) struct Connection<S> {
     intake: Intake,
     dispatcher: Dispatcher,
     deadlines: Deadlines,
+    /// `None` until the first subscription.
+    input_waker: Option<Arc<InputWaker>>,
 }
 
 /// The event that ends a wait of the event loop.
@@ -88,6 +91,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             intake: Intake::new(Arc::clone(&client)),
             dispatcher: Dispatcher::new(Arc::clone(&client)),
             deadlines: Deadlines::new(Arc::clone(&client), now),
+            input_waker: None,
             client,
         }
     }
@@ -133,6 +137,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 continue;
             }
             if let Some(reason) = self.intake.close_reason().filter(|_| !has_more && !self.buffers.owes_responses()) {
+                if let Some(waker) = &self.input_waker {
+                    waker.end();
+                }
                 self.transport.close(reason, self.client.limits.write_deadline).await;
                 return reason;
             }
@@ -244,11 +251,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             return Poll::Ready(Ok(Event::Wrote(count)));
         }
         let input = *input.get_or_insert_with(|| self.plan_read());
-        let Buffers { reader, pipeline, writer, .. } = &mut self.buffers;
-        let read = match input {
-            Input::Buffer => self.transport.poll_read(context, reader.buffer().space())?,
-            Input::Discard => self.transport.poll_read(context, &mut vec![0; DISCARD_BYTES])?,
-            Input::Pause => Poll::Pending,
+        let read = match self.buffers.subscriber() {
+            Some(_) => self.poll_input_of_subscriber(context, input)?,
+            None => self.poll_input(context, input)?,
         };
         match read {
             Poll::Ready(0) => return Poll::Ready(Ok(Event::EndOfInput)),
@@ -256,6 +261,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Poll::Ready(count) => return Poll::Ready(Ok(Event::Read(count))),
             Poll::Pending => {}
         }
+
+        let Buffers { pipeline, writer, .. } = &mut self.buffers;
         if writer.poll_backup(context, pipeline).is_ready() {
             return Poll::Ready(Ok(Event::Woken));
         }
@@ -270,6 +277,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         ready!(self.deadlines.poll_timer(context, &self.intake, &self.buffers, self.dispatcher.retry_at()));
         Poll::Ready(Ok(Event::Timer))
+    }
+
+    fn poll_input(&mut self, context: &mut Context<'_>, input: Input) -> Poll<io::Result<usize>> {
+        match input {
+            Input::Buffer => self.transport.poll_read(context, self.buffers.reader.buffer().space()),
+            Input::Discard => self.transport.poll_read(context, &mut vec![0; DISCARD_BYTES]),
+            Input::Pause => Poll::Pending,
+        }
+    }
+
+    /// Like [`poll_input`](Self::poll_input), and keeps the server's [arrivals](crate::waiting::arrivals) up to date.
+    fn poll_input_of_subscriber(&mut self, context: &Context<'_>, input: Input) -> Poll<io::Result<usize>> {
+        let arrivals = &self.client.shared.handler.waiting().arrivals;
+        let new = || InputWaker::new(arrivals, self.client.number, context.waker());
+        let waker = Arc::clone(self.input_waker.get_or_insert_with(new));
+
+        let read = self.poll_input(&mut Context::from_waker(&waker.begin_read()), input);
+        let pipeline = &self.buffers.pipeline;
+        let is_running = !pipeline.have_all_begun() && pipeline.has_room() && self.dispatcher.may_start_job();
+        if read.is_ready() {
+            waker.record_input();
+        } else if !is_running {
+            waker.catch_up();
+        }
+        read
     }
 
     /// The number of the connection whose `CLIENT KILL` has named this one.

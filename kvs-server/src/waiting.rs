@@ -3,6 +3,7 @@
 //!
 //! Invariant: the threads that commit only mark and wake a connection. The connection's own task does the rest.
 
+pub(crate) mod arrivals;
 pub(crate) mod waiters;
 pub(crate) mod watcher;
 
@@ -16,12 +17,14 @@ use kvs_engine::feed::{Direction, Event, Feed, Listener, Subject, Subscriptions}
 use prometheus::IntCounter;
 use tokio::sync::watch;
 
+use arrivals::Arrivals;
 use waiters::Waiters;
 
 /// The waiting clients of one server.
 pub(crate) struct Waiting {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) channels: Arc<Channels>,
+    pub(crate) arrivals: Arc<Arrivals>,
     /// The connections that use RESP, about which other members ask through the feed.
     pub(crate) clients: Arc<Clients>,
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
@@ -50,7 +53,8 @@ impl Waiting {
     ) -> Arc<Self> {
         let waiters = Arc::new(Waiters::new(feed.as_ref()));
         let watchers = watch::Sender::new(0);
-        let waiting = Arc::new(Self { waiters, channels, clients, watchers, evicted_keys, expired_fields });
+        let arrivals = Arc::default();
+        let waiting = Arc::new(Self { waiters, channels, arrivals, clients, watchers, evicted_keys, expired_fields });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);

@@ -162,6 +162,13 @@ impl Request {
         matches!(self, Self::Command(command) if command.row.pace == Pace::AsksMembers)
     }
 
+    /// Whether the request has a `PUBLISH` or an `SPUBLISH` outside of a script.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn publishes(&self) -> bool {
+        self.commands().iter().any(|command| command.row.access.flags.contains(&"pubsub"))
+    }
+
     /// The command, if its result may be a [`Wait`](crate::Wait).
     #[inline]
     #[must_use]

@@ -2,7 +2,9 @@
 //! the first request may not begin.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+use kvs_commands::Request;
 
 use super::buffers::Buffers;
 use super::client::Client;
@@ -11,6 +13,9 @@ use super::job::{Job, queue_is_full};
 use super::pipeline::Pipeline;
 use crate::limits::{IN_FLIGHT_RETRY, QUEUE_DEADLINE, QUEUE_RETRY};
 use crate::responses::pending::Task;
+
+/// How often a `PUBLISH` checks whether the earlier input of subscribers has run.
+const PUBLISH_RETRY: Duration = Duration::from_micros(100);
 
 /// Starts the jobs of one connection.
 pub(super) struct Dispatcher {
@@ -64,6 +69,11 @@ impl Dispatcher {
             (self.backoff, self.recheck_at) = (None, Some(now + IN_FLIGHT_RETRY));
             return false;
         }
+        if self.would_pass_subscriber(pipeline) {
+            (self.backoff, self.recheck_at) = (None, Some(now + PUBLISH_RETRY));
+            return false;
+        }
+
         let job = self.job(pipeline);
         let is_accepted = shared.pool.spawn(move || job.run()).is_ok();
         // If the job ran inline or the pool refused it, the job has already ended. Take back its remaining requests.
@@ -90,6 +100,18 @@ impl Dispatcher {
             pipeline.complete_refused(now);
         }
         false
+    }
+
+    /// Whether a waiting `PUBLISH` has [arrived](crate::waiting::arrivals) after input of a subscriber that has not run.
+    /// In a group, the message's way through the log takes long enough.
+    fn would_pass_subscriber(&self, pipeline: &Pipeline) -> bool {
+        let handler = &self.client.shared.handler;
+        let arrivals = &handler.waiting().arrivals;
+        if !arrivals.has_any() || handler.writes.is_of_group() {
+            return false;
+        }
+        let last = pipeline.waiting.iter().rfind(|(_, task)| task.request().is_some_and(Request::publishes));
+        last.is_some_and(|(publish, _)| arrivals.has_earlier(publish.received, self.client.number))
     }
 
     fn job(&self, pipeline: &mut Pipeline) -> Job {

@@ -5,7 +5,7 @@ use kvs_testing::resp::{self, Client, Frame, Reply};
 
 use crate::replication::clients::command;
 use crate::replication::group::{Members, poll};
-use crate::replication::stores::on_each_store;
+use crate::replication::stores::{on_each_store, store_of};
 
 /// The number of tasks in a large group of Celery. Each has a channel.
 const TASKS: usize = 10_000;
@@ -77,6 +77,28 @@ fn pipelined_confirmations_keep_their_places_among_the_replies() {
                 assert_eq!(receive(&mut client, replies.len()), replies, "{hello}, {pool}");
             }
         });
+    }
+}
+
+/// The server is frozen while both commands arrive, so it finds them at the same moment.
+#[test]
+fn a_publish_on_a_single_server_does_not_pass_an_earlier_subscribe() {
+    for pool in ["inline", "sharedQueue"] {
+        let server = store_of(1, &["--pool", pool]);
+        server.start_all();
+        let [mut subscriber, mut publisher] = [server.addrs[0]; 2].map(Client::connect);
+        subscriber.run("SUBSCRIBE first");
+        subscriber.run("PING");
+        publisher.run("PING");
+
+        for room in 0..20 {
+            server.while_frozen(0, || {
+                send_all(&mut subscriber, [format!("SUBSCRIBE {room}")]);
+                send_all(&mut publisher, [format!("PUBLISH {room} joined")]);
+            });
+            assert_eq!(publisher.reply(), Some(Reply::Number(1)), "room {room}, {pool}");
+            assert_eq!(receive(&mut subscriber, 2)[1], format!("message {room} joined"));
+        }
     }
 }
 
