@@ -165,6 +165,8 @@ fn a_transaction_needs_the_role_of_each_of_its_commands() {
     let mut client = Client::connect(server.addr);
     assert!(is_error(&client.ask(&["WATCH", "k"]), "NOAUTH"));
     assert_eq!(client.ask(&["AUTH", "reader-token-of-some-length"]), ok());
+    // The refused `WATCH` would abort the next transaction.
+    assert_eq!(client.ask(&["UNWATCH"]), ok());
     for (sent, expected) in [
         (&["GET", "k"][..], Some(Reply::Array(vec![Reply::Nil]))),
         (&["SET", "k", "v"], None),
