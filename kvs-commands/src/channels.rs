@@ -96,6 +96,10 @@ impl Channels {
         self.feed()?.group()
     }
 
+    #[doc(hidden)]
+    #[deprecated = "the delivery of a message does not depend on its entry"]
+    pub fn begin_entry(&self, _index: u64) {}
+
     /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
     #[doc(hidden)]
     pub fn count_subject(&self, subject: &Subject, direction: Direction) {

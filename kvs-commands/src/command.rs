@@ -139,9 +139,15 @@ impl Command {
     /// # Errors
     /// The error of the command.
     #[doc(hidden)]
-    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
+    pub fn stamped_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
         watch::read_reply(&unwrap(outcome)?, self.keys().map(Cow::into_owned).collect())
             .ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use stamped_keys"]
+    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<(Vec<u8>, u64)>> {
+        Ok(self.stamped_keys(outcome)?.into_iter().map(|watched| (watched.key, watched.version)).collect())
     }
 
     /// Whether the reply may depend on the subscribers.

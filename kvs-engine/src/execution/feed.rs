@@ -35,6 +35,9 @@ pub trait Listener: Send + Sync + 'static {
     /// Receives the events of one request, or of one entry of a group's log.
     fn receive(&self, events: &[Event]);
 
+    /// Reports that the next events belong to the entry of a group's log with this index.
+    fn begin_entry(&self, _index: u64) {}
+
     /// Reports that an unknown number of events was skipped.
     fn gap(&self);
 
@@ -157,6 +160,9 @@ impl Feed {
         let mut state = self.state.locked();
         if !state.history.as_ref().is_some_and(|history| history.continues_with(group, index)) {
             state.history = Some(History::new(group, index));
+        }
+        if let Some(listener) = self.listener.get() {
+            listener.begin_entry(index);
         }
         self.announce(&mut state, index, events);
     }

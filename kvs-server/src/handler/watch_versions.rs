@@ -22,7 +22,7 @@ pub(super) fn completion(responses: &Arc<ResponseQueue>, number: u64, watch: Com
 
 impl WatchVersions {
     fn store(&self, outcome: Outcome) -> std::result::Result<Outcome, Failure> {
-        for watched in self.watch.watched_keys(outcome)? {
+        for watched in self.watch.stamped_keys(outcome)? {
             self.responses.watched.add(watched)?;
         }
         // The reply is the same in both versions of RESP.
