@@ -68,7 +68,8 @@ pub(crate) struct Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    fn new(database: u8, name: &'a [u8]) -> Self {
+    /// The caller must see that its batch locks the key.
+    pub(crate) fn new(database: u8, name: &'a [u8]) -> Self {
         Self { name, stored: stored_key(database, name) }
     }
 

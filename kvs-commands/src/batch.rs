@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Attempt, Conversion, Error, Operation, Outcome, Program};
+use kvs_engine::{Attempt, Conversion, Error, Hold, Operation, Outcome, Program};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -23,6 +23,7 @@ use crate::command::{self, Command};
 use crate::credit::Taken;
 use crate::draft::Draft;
 use crate::encoding::{to_outcome, unwrap, wrap, write_value};
+use crate::holds::take;
 use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
@@ -82,6 +83,11 @@ impl Batch {
         let words: Vec<&[u8]> =
             [FLUSH_KEYS.name.as_bytes()].into_iter().chain(keys.iter().map(Vec::as_slice)).collect();
         Self::of_command(Command::new(FLUSH_KEYS, database, &words), Version::Two, scripts)
+    }
+
+    /// A transaction that a server runs on its own behalf.
+    pub(crate) fn of_own(commands: impl Iterator<Item = Command>, scripts: Arc<Scripts>) -> Self {
+        Self::new(commands.map(Step::Command).collect(), Some(Vec::new()), Version::Two, scripts)
     }
 
     /// Checks the outcome of a batch whose reply is not needed.
@@ -241,7 +247,8 @@ impl Program for Batch {
             return None;
         }
         let watched = self.watched.iter().flatten().map(|(key, _)| Cow::Borrowed(&key[..]));
-        Some(watched.chain(self.commands().flat_map(Command::keys)).collect())
+        let of_holds = self.commands().flat_map(take::further_keys).map(Cow::Owned);
+        Some(watched.chain(self.commands().flat_map(Command::keys)).chain(of_holds).collect())
     }
 
     fn is_read_only(&self) -> bool {
@@ -276,6 +283,16 @@ impl Program for Batch {
         self.stamps = Some(stamps);
     }
 
+    fn hold(&self) -> Option<&Hold> {
+        self.commands().next()?.hold.as_deref()
+    }
+
+    fn set_hold(&mut self, hold: Hold) {
+        if let [Step::Command(command)] = &mut self.steps[..] {
+            command.hold = Some(Box::new(hold));
+        }
+    }
+
     fn counts_subscribers(&self) -> bool {
         self.commands().any(Command::counts_subscribers)
     }
@@ -293,7 +310,7 @@ impl Program for Batch {
         // The cache may have dropped a script. If one does not compile here, its command reports that it is missing.
         let missing = self.received.iter().filter(|(digest, _)| self.scripts.find(digest.as_bytes()).is_none());
         missing.for_each(|(_, source)| drop(self.scripts.load(source)));
-        let taken = Taken::default();
+        let taken = Taken::new(self.hold().is_some());
         let mut draft = Draft::new(keys, &self.scripts, command::call);
         (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
@@ -304,7 +321,10 @@ impl Program for Batch {
                 let this = Try { client, attempt, now: draft.now() };
                 blocking::try_in_turn(command, this, &mut draft, self.version)
             }
-            (None, [Step::Command(command)]) => to_outcome(command.run_naming_limits(&mut draft), self.version),
+            (None, [Step::Command(command)]) => {
+                let result = command.run_naming_limits(&mut draft);
+                take::finish(command, result, &mut draft, self.version)
+            }
             (None, _) => wrap(Err(old_leader::try_again())),
             (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
         };

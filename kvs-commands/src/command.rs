@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use kvs_engine::database::{DATABASES, stored_key};
-use kvs_engine::{AttemptCause, Kind, Outcome};
+use kvs_engine::{AttemptCause, Hold, Kind, Outcome};
 use kvs_protocol::shards::slot_of;
 use zeroize::Zeroize as _;
 
@@ -40,6 +40,8 @@ pub struct Command {
     pub(crate) goes_to_leader: bool,
     /// Why a blocking command is tried.
     cause: AttemptCause,
+    /// See [`crate::holds`].
+    pub(crate) hold: Option<Box<Hold>>,
 }
 
 impl Command {
@@ -50,7 +52,15 @@ impl Command {
             end
         };
         let ends = words.iter().map(end_of).collect();
-        Self { row, database, bytes: words.concat(), ends, goes_to_leader: false, cause: AttemptCause::Sent }
+        Self {
+            row,
+            database,
+            bytes: words.concat(),
+            ends,
+            goes_to_leader: false,
+            cause: AttemptCause::Sent,
+            hold: None,
+        }
     }
 
     pub(crate) fn word(&self, position: usize) -> &[u8] {
@@ -69,10 +79,14 @@ impl Command {
 
     /// Like [`keys`](Self::keys), but for a script, the keys that the client has named.
     pub(crate) fn expected_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        self.key_positions().map(|position| stored_key(self.database, self.word(position)))
+    }
+
+    /// The positions of the [expected keys](Self::expected_keys) among the words.
+    pub(crate) fn key_positions(&self) -> impl Iterator<Item = usize> {
         let count = || usize::try_from(args::integer(self.word(2)).ok()?).ok();
         let count = self.row.runs_script().then(count).flatten().unwrap_or(0);
-        let named = (3..self.ends.len()).take(count).map(|position| stored_key(self.database, self.word(position)));
-        self.keys().chain(named)
+        self.row.keys.positions(self.ends.len()).chain((3..self.ends.len()).take(count))
     }
 
     /// The stored keys that the command names, if its client may cache the reply.

@@ -4,7 +4,7 @@
 //! restores the whole credit, and makes the connection a *worker* until that credit is spent. The engine gives a worker
 //! all of the reserve, and other writes on credit half of it; see [`ReserveShare`].
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -45,9 +45,22 @@ pub(crate) struct Taken {
     /// It has removed an element that now only its client has.
     has_popped: Cell<bool>,
     has_deleted: Cell<bool>,
+    /// For a request with a hold: the members that `ZREM` has removed.
+    pub(crate) members: Option<RefCell<Vec<RemovedMember>>>,
+}
+
+/// A former member of a sorted set.
+pub(crate) struct RemovedMember {
+    pub(crate) stored_key: Vec<u8>,
+    pub(crate) member: Vec<u8>,
+    pub(crate) score: f64,
 }
 
 impl Taken {
+    pub(crate) fn new(has_hold: bool) -> Self {
+        Self { members: has_hold.then(RefCell::default), ..Self::default() }
+    }
+
     /// Records a command that has succeeded.
     pub(crate) fn record(&self, step: JobStep, reply: &Value) {
         let has_found = match reply {

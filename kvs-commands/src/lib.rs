@@ -27,6 +27,8 @@ mod encoding;
 mod errors;
 mod events;
 mod geohash;
+#[doc(hidden)]
+pub mod holds;
 mod host;
 mod hyperloglog;
 pub mod json;

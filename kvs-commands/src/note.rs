@@ -8,6 +8,10 @@ use kvs_protocol::resp::Version;
 use crate::batch::Batch;
 use crate::command::Command;
 use crate::encoding::to_outcome;
+use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
+use crate::holds::{Queue, Receipt};
+use crate::lua::Scripts;
+use crate::table;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
 use crate::value::Value;
 
@@ -27,5 +31,39 @@ impl Batch {
         let command = Command::new(WANTS_REMOVALS, 0, &[WANTS_REMOVALS.name.as_bytes()]);
         let yes = to_outcome(Ok(Value::flag(true)), Version::Two);
         (Self::of_command(command, Version::Two, Arc::default()), yes)
+    }
+
+    /// A batch that deletes the holds of jobs that have reached their workers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn confirm_holds(receipts: &[Receipt], scripts: Arc<Scripts>) -> Self {
+        let delete = |Receipt { queue, field }: &Receipt| {
+            Command::new(const { table::named("hdel") }, queue.database, &[b"hdel", &queue.held(), field.as_bytes()])
+        };
+        Self::of_own(receipts.iter().map(delete), scripts)
+    }
+
+    /// A batch that reads one [page](crate::holds::Page) of the holds in a database.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn list_holds(database: u8, cursor: u64, scripts: Arc<Scripts>) -> Self {
+        let command = Command::new(LIST_HOLDS, database, &[LIST_HOLDS.name.as_bytes(), cursor.to_string().as_bytes()]);
+        Self::of_command(command, Version::Two, scripts)
+    }
+
+    /// A batch that returns or abandons a held job. Its outcome has the job's [fate](crate::holds::Fate).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn return_hold(Receipt { queue, field }: &Receipt, abandons: bool, scripts: Arc<Scripts>) -> Self {
+        let words = [RETURN_HOLD.name.as_bytes(), &queue.name, field.as_bytes(), if abandons { b"1" } else { b"0" }];
+        Self::of_command(Command::new(RETURN_HOLD, queue.database, &words), Version::Two, scripts)
+    }
+
+    /// A batch that takes a queue out of the index of holds, if it is still [unused](crate::holds::Holds::is_unused).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unlist_queue(queue: &Queue, scripts: Arc<Scripts>) -> Self {
+        let command = Command::new(UNLIST_QUEUE, queue.database, &[UNLIST_QUEUE.name.as_bytes(), &queue.name]);
+        Self::of_command(command, Version::Two, scripts)
     }
 }

@@ -86,7 +86,7 @@ pub use execution::feed;
 #[doc(hidden)]
 pub use execution::moving;
 #[doc(hidden)]
-pub use execution::program::{Attempt, AttemptCause, Conversion, Program, run_within_limits};
+pub use execution::program::{Attempt, AttemptCause, Conversion, Hold, Program, run_within_limits};
 #[doc(hidden)]
 pub use execution::round::{Admission, History, Ran, Round, Work};
 #[doc(hidden)]
@@ -121,5 +121,7 @@ pub use system::deadline;
 pub use system::log_throttle::{LogThrottle, LogThrottle as Repeated};
 #[doc(hidden)]
 pub use system::scheduling::make_thread_patient;
+#[doc(hidden)]
+pub use system::send_queue::unacknowledged_bytes;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

@@ -7,5 +7,6 @@ pub(crate) mod page_cache;
 pub(crate) mod parallel;
 pub(crate) mod prefetch;
 pub(crate) mod scheduling;
+pub(crate) mod send_queue;
 pub(crate) mod sync;
 pub(crate) mod threads;

@@ -94,6 +94,10 @@ pub struct ServerConfig {
     /// The keys whose lengths are metrics, each as `KEY` or `dbN=KEY`; by default none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queues: Option<MemberList>,
+    /// The queues whose popped jobs return unless they reach a worker, each as `KEY`, `PREFIX*` or `dbN=KEY`; by default
+    /// none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redeliver: Option<MemberList>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_tokens: Option<PathBuf>,

@@ -76,6 +76,10 @@ pub struct Status {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<Queue>,
+    /// The names in the setting `redeliver`; `None` without that setting.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redeliver: Option<Vec<Redelivered>>,
     /// The latest elections, flushes, restores and full volumes, oldest first.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -109,6 +113,32 @@ pub struct Queue {
     /// For a stream with consumer groups, the entries that the slowest group has not received.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undelivered: Option<u64>,
+}
+
+/// A key or a prefix that the setting `redeliver` names.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Redelivered {
+    /// The number of its database.
+    pub database: u8,
+    /// Its name. That of a prefix ends with `*`.
+    pub key: String,
+    /// The sums over its queues; `None` while the store can't be read.
+    pub jobs: Option<HeldJobs>,
+}
+
+/// Counts the jobs that were popped, but not confirmed.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HeldJobs {
+    /// Those that are held now.
+    pub held: u64,
+    /// Those that have returned to their queue so far.
+    pub returned: u64,
+    /// Those that no longer return.
+    pub abandoned: u64,
 }
 
 /// One member's view of its group.

@@ -17,6 +17,7 @@ pub(crate) mod client;
 mod clock;
 pub(crate) mod cohort;
 mod deadlines;
+mod deliveries;
 mod dispatcher;
 mod fast_path;
 mod intake;
@@ -29,6 +30,7 @@ mod reader;
 mod shards;
 mod stalled_reader;
 mod subscribing;
+mod tcp_state;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod transport;
@@ -203,6 +205,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let room_bytes = self.buffers.output_room_bytes();
         let Buffers { pipeline, writer, .. } = &mut self.buffers;
         let blocked = writer.write_completed(pipeline, room_bytes, || if has_worked { clock::now() } else { now });
+        if let Some(deliveries) = &mut writer.deliveries {
+            deliveries.begin(writer.output.unread().len(), self.transport.socket(), now);
+        }
         if writer.has_unknown_outcome() {
             self.intake.stop(CloseReason::OutcomeUnknown);
         }
@@ -317,13 +322,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Why the connection must close after its pending responses.
     fn reason_to_leave(&self) -> Option<CloseReason> {
         let connections = &self.client.shared.connections;
-        if connections.is_draining() && !connections.is_spared(&self.buffers.pipeline.responses) {
+        if connections.is_draining()
+            && !connections.is_spared(&self.buffers.pipeline.responses)
+            && !self.awaits_evidence()
+        {
             return Some(CloseReason::Drain);
         }
         if self.killer().is_some() {
             return Some(CloseReason::Killed);
         }
         (connections.is_dismissed(self.client.number) && self.buffers.is_resp()).then_some(CloseReason::NoLeader)
+    }
+
+    fn awaits_evidence(&self) -> bool {
+        self.buffers.writer.deliveries.as_ref().is_some_and(|it| it.awaits_evidence(self.buffers.is_blocked()))
     }
 
     /// Whether work arrived between the last pass and the registration of the waker.
@@ -341,6 +353,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         match event {
             Ok(Event::Read(count)) => {
                 self.buffers.reader.buffer().filled(count);
+                if let Some(deliveries) = &mut self.buffers.writer.deliveries {
+                    deliveries.record_received(count, self.transport.socket());
+                }
                 self.client.shared.metrics.received_bytes.inc_by(count as u64);
                 self.buffers.pipeline.responses.resp_client.get().inspect(|client| client.set_active(now));
                 self.deadlines.record_progress(now);
@@ -361,6 +376,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     fn check_deadlines(&mut self, now: Instant) -> Option<CloseReason> {
+        if let Some(deliveries) = &mut self.buffers.writer.deliveries {
+            deliveries.check(self.transport.socket(), now);
+        }
         self.deadlines.check(&mut self.intake, &mut self.buffers, self.transport.socket(), now)
     }
 }

@@ -410,6 +410,16 @@ impl Handler {
         Next::Submit(Submission { work, completion, has_open_reply })
     }
 
+    pub(crate) fn scripts(&self) -> Arc<Scripts> {
+        Arc::clone(&self.scripts)
+    }
+
+    /// Submits a batch that no client has sent.
+    pub(crate) fn submit_own(&self, batch: Batch, completion: Completion) {
+        let work = Work::Program(Box::new(batch.with_channels(&self.waiting.channels)));
+        self.writes.submit(true, Submission { work, completion, has_open_reply: false });
+    }
+
     /// The try of a blocking command, if its client takes turns with those of other members.
     fn attempt(&self, cause: AttemptCause) -> Option<Attempt> {
         Some(Attempt { member: self.waiting.channels.group()?.member(), cause })

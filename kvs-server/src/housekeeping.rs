@@ -1,10 +1,13 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
-//! clients of a member that has lost its group or is sealed. Also measures the queues, records events, ends old
-//! records of watches, and deletes the data that a restore has replaced.
+//! clients of a member that has lost its group or is sealed. Also measures the queues, ends the holds of jobs, records
+//! events, ends old records of watches, and deletes the data that a restore has replaced.
 
+pub(crate) mod confirmations;
 mod events;
+mod hold_ages;
 mod queues;
 mod removals;
+mod returns;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -28,6 +31,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: P
         queues::run(&shared, store.clone(), queues),
         events::run(shared.handler.server_info(), store.clone()),
         removals::run(&shared, store.clone()),
+        returns::run(&shared),
         watch_group(&shared),
         age_watches(store.clone()),
         delete_replaced(&shared, store, data_dir)

@@ -6,6 +6,7 @@
 pub mod catalogue;
 mod engine;
 mod figures;
+mod holds;
 mod load;
 mod pool;
 mod queues;
@@ -30,6 +31,7 @@ use crate::health::Health;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
 use engine::EngineMetrics;
+use holds::HoldMetrics;
 use pool::PoolMetrics;
 use queues::QueueMetrics;
 use registry::Builder;
@@ -59,6 +61,7 @@ pub(crate) struct Metrics {
     pub(crate) trash_records: IntGauge,
     pub(crate) engine: EngineMetrics,
     pub(crate) queues: QueueMetrics,
+    pub(crate) holds: HoldMetrics,
     pub(crate) tls: TlsMetrics,
     /// Failed attempts to authenticate.
     pub(crate) auth_failures: IntCounter,
@@ -82,6 +85,8 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
     };
     let metrics = Metrics::new(labels, 1);
     metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })], true);
+    metrics.holds.enable([(0, String::new())].into());
+    metrics.holds.set(&[], true);
     let text = metrics.text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()
 }
@@ -157,6 +162,7 @@ impl Metrics {
             trash_records: builder.gauge(&catalogue::TRASH_RECORDS),
             engine: EngineMetrics::new(&builder, labels.engine),
             queues: QueueMetrics::default(),
+            holds: HoldMetrics::default(),
             tls: TlsMetrics::new(&builder),
             auth_failures: builder.counter(&catalogue::AUTH_FAILURES),
             auth_refusals: builder.counter(&catalogue::AUTH_REFUSALS),
@@ -189,6 +195,7 @@ impl Metrics {
             scrape.add(self.engine.commit_duration.clone());
         }
         self.queues.export(&scrape);
+        self.holds.export(&scrape);
         scrape.value(&catalogue::LOG_LINES_LOST, lost_lines());
         let mut families = [self.registry.gather(), scrape.registry.gather()].concat();
         families.sort_by(|one, other| one.name().cmp(other.name()));

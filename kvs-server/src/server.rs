@@ -56,6 +56,7 @@ use crate::settings::Settings;
 use crate::settings::queues::{self, Queues};
 use crate::shards;
 use crate::shared::Shared;
+use crate::shared::redelivery::Redelivery;
 use crate::socket::{address_in_pod, listen};
 use crate::stop::{Stop, Urgency};
 
@@ -209,7 +210,12 @@ impl Server {
     /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
     fn serve_store(self, store: Arc<dyn Store>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
         let queues = queues::parse(self.settings.queues.as_ref()).map_err(ServerError::Configuration)?;
+        let redelivered = self.settings.redelivered()?;
         let shared = self.share(&store, &opened)?;
+        if !redelivered.is_empty() {
+            shared.metrics.holds.enable(redelivered.clone());
+            shared.redelivery.get_or_init(|| Arc::new(Redelivery::new(redelivered)));
+        }
         // The reference is weak, so that the store can be closed.
         let committer = Arc::downgrade(&shared);
         self.write_coalescer.set_commit(move || committer.upgrade().iter().for_each(|shared| shared.commit()));
@@ -222,6 +228,7 @@ impl Server {
         let accepting = runtime.spawn(accept_clients(listener, checks.clone(), Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         runtime.spawn(Arc::clone(&shared).run_leftovers());
+        runtime.spawn(housekeeping::confirmations::run(Arc::clone(&shared)));
         if let Some(shard) = shard {
             runtime.spawn(shards::follow(Arc::clone(&shared), shard.status.clone()));
             reloader.shard.get_or_init(|| shard);

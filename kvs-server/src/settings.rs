@@ -93,6 +93,8 @@ pub struct Settings {
     pub notify_keyspace_events: Option<String>,
     /// The keys whose lengths are metrics.
     pub queues: Option<MemberList>,
+    /// The queues whose popped jobs return unless they reach a worker.
+    pub redeliver: Option<MemberList>,
     /// The file of tokens, if authentication is enabled.
     pub auth_tokens: Option<PathBuf>,
     /// TLS for clients, if enabled.
@@ -148,6 +150,7 @@ impl Settings {
             allow_flush: config.allow_flush,
             notify_keyspace_events: config.notify_keyspace_events,
             queues: config.queues,
+            redeliver: config.redeliver,
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
@@ -167,8 +170,14 @@ impl Settings {
             return Err(ServerError::Configuration(mistake));
         }
         queues::parse(settings.queues.as_ref()).map_err(ServerError::Configuration)?;
+        settings.redelivered()?;
         logging::check(&settings.log)?;
         Ok(settings)
+    }
+
+    /// The names in the setting `redeliver`.
+    pub(crate) fn redelivered(&self) -> Result<queues::Queues, ServerError> {
+        queues::parse_redeliver(self.redeliver.as_ref(), self.shards.is_some()).map_err(ServerError::Configuration)
     }
 
     /// Describes the first setting that is invalid, or that conflicts with another one.
@@ -244,6 +253,7 @@ impl Settings {
             allow_flush: Some(self.allow_flush != Some(false)),
             notify_keyspace_events: self.notify_keyspace_events.clone(),
             queues: self.queues.clone(),
+            redeliver: self.redeliver.clone(),
             auth_tokens: self.auth_tokens.as_ref().map(name),
             tls: self.tls.as_ref().map(|TlsSettings { cert, key, clients }| TlsConfig {
                 cert: Some(name(cert)),

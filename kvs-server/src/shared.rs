@@ -1,12 +1,13 @@
 //! Holds the state that all connections of a server share, such as the request handler, the thread pool and the limits.
 
 pub(crate) mod connections;
+pub(crate) mod redelivery;
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
-use kvs_commands::Clients;
-use kvs_engine::LogThrottle;
-use tokio::sync::Notify;
+use kvs_commands::{Batch, Clients, Scripts};
+use kvs_engine::{Completion, Error, LogThrottle, Outcome};
+use tokio::sync::{Notify, oneshot};
 
 use crate::diagnostics::failed_requests::FailedRequests;
 use crate::diagnostics::unsupported::UnsupportedCommands;
@@ -19,6 +20,7 @@ use crate::responses::ResponseQueue;
 use crate::responses::commit_groups::CommitGroups;
 
 use connections::Connections;
+use redelivery::Redelivery;
 
 /// The state that every connection uses.
 pub(crate) struct Shared {
@@ -41,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) lagged_closed: LogThrottle,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,
+    /// With the setting `redeliver`, this is set before the first client connects.
+    pub(crate) redelivery: OnceLock<Arc<Redelivery>>,
 }
 
 impl Shared {
@@ -67,6 +71,7 @@ impl Shared {
             unread_closed: LogThrottle::default(),
             lagged_closed: LogThrottle::default(),
             resp_clients,
+            redelivery: OnceLock::new(),
         })
     }
 
@@ -95,6 +100,21 @@ impl Shared {
                 tokio::time::sleep(IN_FLIGHT_RETRY).await;
             }
         }
+    }
+
+    /// Runs a batch of the server's own. It takes the way of a client's request, and so shares a commit with others.
+    pub(crate) async fn run_own(&self, batch: impl FnOnce(Arc<Scripts>) -> Batch) -> Result<Outcome, Error> {
+        let (sender, result) = oneshot::channel();
+        let (handler, is_inline) = (Arc::clone(&self.handler), self.pool.is_inline());
+        let batch = batch(handler.scripts());
+        // A full pool drops the job, and with it the sender.
+        let _ = self.pool.spawn(move || {
+            handler.submit_own(batch, Completion::call(move |result| drop(sender.send(result))));
+            if !is_inline {
+                handler.writes.commit();
+            }
+        });
+        result.await.unwrap_or(Err(Error::Closed))
     }
 
     /// The response queue of a new connection.

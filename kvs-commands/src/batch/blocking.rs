@@ -7,6 +7,7 @@ use kvs_protocol::resp::Version;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::encoding::to_outcome;
+use crate::holds::take;
 use crate::named_keys;
 use crate::turns::{Line, Try};
 use crate::value::{Blocked, Failure, Result, Value};
@@ -46,13 +47,18 @@ pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, versi
         None => {}
     }
     let result = command.run_naming_limits(draft);
-    match &result {
+    let wait = match &result {
+        Ok(Value::Blocked(blocked)) => Some((lines_of(&blocked.keys), blocked.timeout)),
+        _ => None,
+    };
+    let outcome = take::finish(command, result, draft, version);
+    match wait {
         // A late round runs again, and must find the lines as they were.
         _ if kvs_engine::deadline::check().is_err() => {}
-        Ok(Value::Blocked(blocked)) => turns.wait(this, lines_of(&blocked.keys), blocked.timeout),
-        _ => turns.leave(this, &sources),
+        Some((lines, timeout)) => turns.wait(this, lines, timeout),
+        None => turns.leave(this, &sources),
     }
-    to_outcome(result, version)
+    outcome
 }
 
 /// Runs the command until it finds nothing, and undoes that. `None` if it finds nothing at once, or fails.

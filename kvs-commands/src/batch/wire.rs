@@ -14,6 +14,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::step::Step;
 use crate::command::Command;
 use crate::depth::DEPTH;
+use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
 use crate::lua::Script;
 use crate::scope::Scope;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
@@ -106,7 +107,7 @@ pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
                 [ATOMIC, words @ ..] | words => words,
             };
             let name = *words.first().filter(|_| db < DATABASES)?;
-            let hidden = [DEPTH, FLUSH_KEYS, NOTE, WANTS_REMOVALS]
+            let hidden = [DEPTH, FLUSH_KEYS, LIST_HOLDS, NOTE, RETURN_HOLD, UNLIST_QUEUE, WANTS_REMOVALS]
                 .into_iter()
                 .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
             let row = hidden.or_else(|| table::find(words).ok())?;

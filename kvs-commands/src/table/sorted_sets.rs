@@ -5,6 +5,7 @@ use super::collections::{
     timeout,
 };
 use crate::args::{Args, Key, Keys, NO_KEY, ONE_KEY, float, lower};
+use crate::credit::RemovedMember;
 use crate::draft::Draft;
 use crate::encoding::format_double;
 use crate::row::{CLAIM, POP, READ, Row, WRITE, row};
@@ -116,7 +117,14 @@ impl Options {
 
 /// `ZREM key member [member ...]`.
 fn zrem(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let mut set = draft.sorted_set(&args.key())?;
+    let (key, removed) = (args.key(), draft.taken.and_then(|taken| taken.members.as_ref()));
+    let mut set = draft.sorted_set(&key)?;
+    // A script that removes many members has no single job to hold.
+    if let (Some(removed), [member]) = (removed, args.rest())
+        && let Some(score) = set.score(member)?
+    {
+        removed.borrow_mut().push(RemovedMember { stored_key: key.stored().to_vec(), member: member.to_vec(), score });
+    }
     args.map(|member| Ok(i64::from(set.remove(member)?))).sum::<Result<_>>().map(Value::Integer)
 }
 

@@ -21,6 +21,15 @@ pub struct Attempt {
     pub cause: AttemptCause,
 }
 
+/// Asks that a command keep a copy of the job that it takes, until its client has the job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    /// A number that no other command of the group has.
+    pub id: u64,
+    /// The positions of the words that name the queues whose jobs are held.
+    pub queues: Vec<usize>,
+}
+
 /// Why a blocking command is tried.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -79,6 +88,16 @@ pub trait Program: Send + Sync + 'static {
     /// Sets the [stamps](Self::stamps).
     #[doc(hidden)]
     fn set_stamps(&mut self, _stamps: Vec<u64>) {}
+
+    /// The hold that the client's member asks for.
+    #[doc(hidden)]
+    fn hold(&self) -> Option<&Hold> {
+        None
+    }
+
+    /// Sets the [hold](Self::hold).
+    #[doc(hidden)]
+    fn set_hold(&mut self, _hold: Hold) {}
 
     /// Whether the result may depend on the [subscribers](crate::execution::feed::Subscribers) of the group.
     #[doc(hidden)]

@@ -13,7 +13,7 @@
 //! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
 //! | 10 | reads without receipts; the leader counts subscribers, and lets blocked clients take turns; questions about clients |
 //! | 11 | `put` of a hash with fields that expire; the program `trim` |
-//! | 12 | forwarded programs carry the stamps of watched keys |
+//! | 12 | forwarded programs carry the stamps of watched keys, and ask for holds of jobs |
 
 use kvs_engine::{Error, Kind, database};
 
@@ -50,6 +50,9 @@ pub(crate) const ONE_SERVER_LEVEL: u32 = 10;
 
 /// The level from which a leader records the writes of watched keys.
 pub(crate) const STAMP_LEVEL: u32 = 12;
+
+/// The level from which a leader holds the jobs that clients take.
+pub(crate) const HOLD_LEVEL: u32 = 12;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -240,6 +240,10 @@ mod tests {
             Some(&[41])
         }
 
+        fn hold(&self) -> Option<&kvs_engine::Hold> {
+            Some(Box::leak(Box::new(kvs_engine::Hold { id: 9, queues: vec![1] })))
+        }
+
         fn run(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
             self.0.run(draft)
         }
@@ -279,13 +283,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_of_level_12_gets_stamps() {
+    fn only_a_leader_of_level_12_gets_stamps_and_holds() {
         simulate(0, async {
             let work = Work::Program(Box::new(OfClient(Evict(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
             let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
             assert_eq!(line(12), include_str!("../../tests/fixtures/messages-12.jsonl"));
-            assert_eq!(line(11), line(12).replace(r#","stamps":[41]"#, ""));
+            assert_eq!(line(11), line(12).replace(r#","stamps":[41],"hold":{"id":9,"queues":[1]}"#, ""));
         });
     }
 

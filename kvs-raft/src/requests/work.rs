@@ -8,15 +8,15 @@ use std::sync::Arc;
 use kvs_engine::deadline::check_unlimited;
 use kvs_engine::stamps::Stamps;
 use kvs_engine::{
-    Admission, Attempt, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result,
-    Round, Work, Writing,
+    Admission, Attempt, Draft, Error, Held, Hold, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program,
+    Result, Round, Work, Writing,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, ONE_SERVER_LEVEL, STAMP_LEVEL};
+use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, HOLD_LEVEL, ONE_SERVER_LEVEL, STAMP_LEVEL};
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
@@ -45,6 +45,9 @@ struct Tagged<'a> {
     /// See [`Program::stamps`].
     #[serde(skip_serializing_if = "Option::is_none")]
     stamps: Option<Vec<u64>>,
+    /// See [`Program::hold`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hold: Option<Hold>,
 }
 
 /// The start of a forwarded read that gets no receipt. The read and a closing brace follow.
@@ -122,12 +125,13 @@ pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut V
             let client = program.client().filter(|_| level >= CLIENT_LEVEL);
             let attempt = program.attempt().filter(|_| level >= ONE_SERVER_LEVEL);
             let stamps = program.stamps().filter(|_| level >= STAMP_LEVEL).map(<[u64]>::to_vec);
+            let hold = program.hold().filter(|_| level >= HOLD_LEVEL).cloned();
             let mut attached = Vec::new();
             let program = &match level {
                 ..ATTACHMENT_LEVEL => program.to_json(),
                 _ => program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text))),
             };
-            serde_json::to_writer(to, &Tagged { program, client, attached, attempt, stamps })
+            serde_json::to_writer(to, &Tagged { program, client, attached, attempt, stamps, hold })
         }
     };
     written.expect("keys, values and numbers can be written as JSON");
@@ -172,7 +176,7 @@ pub(crate) fn decode(
     if !is_program(text) {
         return serde_json::from_str(unwrapped(text)).map(|operation| Ok(Work::Operation(operation)));
     }
-    let Tagged { program, client, attached, attempt, stamps } = serde_json::from_str(unwrapped(text))?;
+    let Tagged { program, client, attached, attempt, stamps, hold } = serde_json::from_str(unwrapped(text))?;
     let attached: Option<Vec<_>> = attached.into_iter().map(|attachment| received.receive(attachment)).collect();
     let attached = attached.ok_or_else(|| serde_json::Error::custom("an attachment is missing"))?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
@@ -183,6 +187,9 @@ pub(crate) fn decode(
         }
         if let Some(stamps) = stamps {
             program.set_stamps(stamps);
+        }
+        if let Some(hold) = hold {
+            program.set_hold(hold);
         }
         attached.into_iter().for_each(|(name, text)| program.attach(name, text));
         Work::Program(program)

@@ -135,6 +135,7 @@ impl AdminState {
             replication,
             standby: None,
             queues: self.open.get().map(|open| self.metrics.queues.status(&open.queues)).unwrap_or_default(),
+            redeliver: self.metrics.holds.status(),
             events: self.open.get().map(|open| open.opened.all_events()).unwrap_or_default(),
             statistics,
         }

@@ -64,7 +64,8 @@ impl Deadlines {
         self.client.session.is_unauthenticated() != self.authenticate_by.is_some()
     }
 
-    /// Waits until [`check`](Self::check) is due, until `retry_job_at`, or until a blocking command times out.
+    /// Waits until [`check`](Self::check) is due, until `retry_job_at`, until a blocking command times out, or until a
+    /// job can be confirmed.
     pub(super) fn poll_timer(
         &mut self,
         context: &mut Context<'_>,
@@ -83,10 +84,11 @@ impl Deadlines {
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
         let unblock_at = buffers.blocking.as_ref().and_then(|blocking| blocking.deadline());
+        let confirm_at = buffers.writer.deliveries.as_ref().and_then(|deliveries| deliveries.deadline());
         // Reset the timer only if the new deadline is earlier. A reset for each request would cost more than an
         // occasional early wake-up.
         if let Some(earliest) =
-            [deadline, check_pool_at, retry_read_at, retry_job_at, unblock_at].into_iter().flatten().min()
+            [deadline, check_pool_at, retry_read_at, retry_job_at, unblock_at, confirm_at].into_iter().flatten().min()
             && earliest < self.timer.deadline().into_std()
         {
             self.timer.as_mut().reset(earliest.into());

@@ -18,12 +18,13 @@ use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
+use super::tcp_state::has_closed;
 use super::{archiver, clock, fast_path, shards};
 use crate::close_reason::CloseReason;
 use crate::handler::write_coalescer;
 use crate::responses::pending::{ResponseFormat, Task};
 use crate::socket::canonical;
-use kvs_commands::{Label, Session};
+use kvs_commands::{Label, Request, Session};
 
 /// If the undecoded input exceeds this size in bytes, the thread first commits the writes that it has already enqueued
 /// in the engine. Decoding that much input would delay their commit for too long.
@@ -190,7 +191,7 @@ impl Intake {
         if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
             self.request_began = None;
         }
-        let has_more = self.decode(buffers, now);
+        let has_more = self.decode(buffers, socket, now);
         buffers.reader.buffer().shrink();
         let received = std::mem::take(&mut buffers.reader.received);
         if received > 0 {
@@ -200,7 +201,7 @@ impl Intake {
         has_more
     }
 
-    fn decode(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
+    fn decode(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
         buffers.reader.set_disk_full(self.client.shared.handler.is_disk_full());
         // Requests that have already arrived still run after the client closes its side, and during a shutdown.
         while buffers.reader.has_input()
@@ -226,7 +227,15 @@ impl Intake {
             }
             match received {
                 Received::Nothing => {}
-                Received::Request(request, format) => {
+                Received::Request(mut request, format) => {
+                    let number = buffers.pipeline.last_number() + 1;
+                    let is_held = buffers.writer.deliveries.as_mut().is_some_and(|it| it.accept(number, &mut request));
+                    if let Some(reason) = self.reason_to_take_no_job(&request, is_held, socket) {
+                        // Without a reply to this command, the client would mistake the replies to its later commands.
+                        self.stop(reason);
+                        buffers.reader.discard();
+                        return false;
+                    }
                     if request.is_last() {
                         self.close_reason = Some(CloseReason::Quit);
                     }
@@ -259,6 +268,24 @@ impl Intake {
             self.request_began = None;
         }
         false
+    }
+
+    /// Why the connection ends instead of running a request that takes a job. A client that has closed its side would
+    /// lose the job, and a server that stops could not confirm a held one.
+    fn reason_to_take_no_job(
+        &self,
+        request: &Request,
+        is_held: bool,
+        socket: Option<&TcpStream>,
+    ) -> Option<CloseReason> {
+        if is_held && self.client.shared.connections.is_draining() {
+            return Some(CloseReason::Drain);
+        }
+        // A consumer group keeps the entries that it delivers.
+        let pops =
+            request.blocking().is_some_and(|command| command.row.is_write() && command.consumer_group().is_none());
+        let has_left = || self.close_reason == Some(CloseReason::Client) || socket.is_some_and(has_closed);
+        (pops && has_left()).then_some(CloseReason::Client)
     }
 
     fn serves_only_archiver(&self, buffers: &Buffers) -> bool {

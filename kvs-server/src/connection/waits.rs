@@ -5,16 +5,13 @@
 //! * no wait outlasts the client's input, the client's token, or the start of a shutdown;
 //! * messages are written between replies, and never before the reply to a pending `HELLO` or `RESET`.
 
-use std::mem::MaybeUninit;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-use futures::FutureExt as _;
 use kvs_commands::Loss;
 use kvs_commands::json::WATCH;
 use kvs_commands::limits::MAX_LAG_BYTES;
 use kvs_protocol::{ErrorCode, WireError};
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::blocking::Miss;
@@ -23,6 +20,7 @@ use super::client::Client;
 use super::intake::Intake;
 use super::invalidations;
 use super::stalled_reader::address;
+use super::tcp_state::has_closed;
 use crate::close_reason::CloseReason;
 use crate::limits::{MESSAGE_OUTPUT_BYTES, SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
 
@@ -138,13 +136,6 @@ fn room_for_messages(intake: &Intake, buffers: &Buffers) -> usize {
     }
     let only_listens = pipeline.is_empty() && !reader.has_input() && intake.close_reason().is_none();
     if only_listens { MESSAGE_OUTPUT_BYTES.saturating_sub(writer.output.unread().len()) } else { usize::MAX }
-}
-
-/// Whether the client has closed its side, even if the connection has not read that far.
-fn has_closed(socket: &TcpStream) -> bool {
-    let is_reported = matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(it)) if it.is_read_closed());
-    let peeked = socket2::SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);
-    is_reported || peeked.map_or_else(|error| error.kind() != std::io::ErrorKind::WouldBlock, |bytes| bytes == 0)
 }
 
 fn report_loss(client: &Client, loss: Loss, socket: Option<&TcpStream>) {

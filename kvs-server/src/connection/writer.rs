@@ -6,20 +6,22 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
+use kvs_commands::holds::Receipt;
 use kvs_commands::json::{BACKUP, WATCH};
-use kvs_commands::{Format, Replies, Scope, Wait};
+use kvs_commands::{Format, Replies, Request, Scope, Wait};
 use kvs_protocol::watch::WatchLine;
 use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
 
 use super::blocking::Miss;
 use super::client::Client;
+use super::deliveries::Deliveries;
 use super::output::Output;
 use super::pipeline::Pipeline;
 use crate::close_reason::CloseReason;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
 use crate::protocol::HTTP_HEAD;
-use crate::responses::pending::{PendingRequest, ResponseFormat};
+use crate::responses::pending::{PendingRequest, ResponseFormat, Task};
 use crate::responses::reply::{BackupParts, Reply, Streamed, internal_error};
 use crate::waiting::watcher::{End, Watcher};
 
@@ -29,6 +31,8 @@ pub(super) struct ResponseWriter {
     pub(super) output: Output,
     /// The state of a RESP connection.
     resp: Replies,
+    /// `None` without the setting `redeliver`.
+    pub(super) deliveries: Option<Box<Deliveries>>,
     /// The backup that is being sent. No request is accepted meanwhile.
     backup: Option<BackupResponse>,
     /// The watch that is being sent. No request is accepted after it.
@@ -64,6 +68,7 @@ fn next_lines(mut watcher: Box<Watcher>) -> NextLines {
 impl ResponseWriter {
     pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         Self {
+            deliveries: Deliveries::new(&client.shared),
             client,
             output: Output::default(),
             resp: Replies::default(),
@@ -97,6 +102,11 @@ impl ResponseWriter {
                     && let Some(wait) = Wait::of(outcome)
                 {
                     return Some(Miss { request, wait, is_yield: Wait::is_yield(outcome) });
+                }
+                if let Some(pop) = self.deliveries.as_mut().and_then(|it| it.retry(request.number, &reply)) {
+                    // A blocking command is the last request of the pipeline.
+                    pipeline.waiting.push_back((request, Task::Run(Request::Command(pop))));
+                    return None;
                 }
                 pipeline.release(&request);
                 if format.is_subscription() && !reply.is_error() {
@@ -156,8 +166,15 @@ impl ResponseWriter {
     }
 
     /// Writes a response in RESP, and records it in the metrics.
-    fn finish_resp(&mut self, request: &PendingRequest, format: Format, times: Times, reply: Reply, now: Instant) {
-        let result = reply.into_resp(format);
+    fn finish_resp(&mut self, request: &PendingRequest, format: Format, times: Times, mut reply: Reply, now: Instant) {
+        let receipt = match (&self.deliveries, &mut reply) {
+            (Some(_), Reply::Engine(Ok(outcome))) => Receipt::split_off(outcome),
+            _ => None,
+        };
+        let mut result = reply.into_resp(format);
+        if let Some(deliveries) = self.deliveries.as_mut().filter(|_| !self.has_unknown_outcome) {
+            deliveries.finish(request.number, receipt, &mut result);
+        }
         if let Ok(outcome) = &result {
             self.client.record_reads(request, || format.misses(outcome));
         }
@@ -258,6 +275,9 @@ impl ResponseWriter {
             self.stalled_until = now;
         }
         self.output.consume(count, now);
+        if let Some(deliveries) = &mut self.deliveries {
+            deliveries.record_sent(count, now);
+        }
     }
 
     /// The last time at which requests had to wait because the client did not read responses.

@@ -266,12 +266,23 @@ catalogue! {
         "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
 
     QUEUE_LENGTH = gauge("kvs_queue_length", Count, &["db", "key"],
-        "Elements of a key that the setting queues names; 0 if the key is missing. Only a single server, or the leader that serves the key, has the metrics kvs_queue_*.",
+        "Elements of a key that the setting queues names; 0 if the key is missing. Only a single server, or the leader that serves the key, has the metrics kvs_queue_* of a key.",
         "How many jobs wait?");
     QUEUE_GROUP_LAG = gauge("kvs_queue_group_lag_entries", Count, &["db", "key", "group"],
         "Entries of a stream that were not yet delivered to a consumer group.", "Do the consumers keep up?");
     QUEUE_GROUP_PENDING = gauge("kvs_queue_group_pending_entries", Count, &["db", "key", "group"],
         "Entries of a stream that a consumer group has received, but not acknowledged.", "Do the consumers finish their entries?");
+    QUEUE_HELD = gauge("kvs_queue_held_jobs", Count, &["db", "key"],
+        "Jobs that were popped from a key or prefix that the setting redeliver names, and are not yet confirmed.",
+        "How many jobs are on their way to a worker?");
+    QUEUE_RETURNED = counter("kvs_queue_returned_jobs_total", Count, &["db", "key"],
+        "Held jobs that have returned to their queue. The count is stored, so a new leader continues it.",
+        "How many jobs may have run twice?");
+    QUEUE_ABANDONED = gauge("kvs_queue_abandoned_jobs", Count, &["db", "key"],
+        "Jobs that no longer return, and wait in {KEY}:abandoned.", "Does a job end its workers?");
+    QUEUE_UNHELD = counter("kvs_queue_unheld_jobs_total", Count, &[],
+        "Jobs that clients of this server have popped without the hold that redeliver asks for: it did not fit, its key has another type, or the leader is too old.",
+        "Could a fault have lost jobs?");
 
     ARCHIVE_TIMESTAMP = gauge("kvs_archive_timestamp_seconds", Timestamp, &[],
         "Latest time to which the archive can restore the store; 0 before its first base. Only members of a store with an archive have the metrics kvs_archive_*.",

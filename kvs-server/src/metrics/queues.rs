@@ -13,7 +13,7 @@ use super::catalogue::{QUEUE_GROUP_LAG, QUEUE_GROUP_PENDING, QUEUE_LENGTH};
 use super::registry::Builder;
 
 /// An older measurement is not reported.
-const MAX_AGE: Duration = Duration::from_secs(10);
+pub(super) const MAX_AGE: Duration = Duration::from_secs(10);
 
 /// The database, the key and the depth of each queue.
 type Depths = Vec<(u8, String, Depth)>;
@@ -75,7 +75,7 @@ impl QueueMetrics {
 }
 
 /// A name as the value of a label, with escapes such as `\x06` if it is not printable.
-fn label(name: &[u8]) -> String {
+pub(super) fn label(name: &[u8]) -> String {
     let printable = str::from_utf8(name).ok().filter(|text| !text.contains(char::is_control));
     printable.map_or_else(|| name.escape_ascii().to_string(), str::to_owned)
 }

@@ -1,6 +1,7 @@
 //! Provides the steps of a shutdown: detecting a failed engine, closing the connections, and choosing the result.
 
 use std::io;
+use std::time::Duration;
 
 use kvs_engine::Error;
 use kvs_engine::dynamic::Store;
@@ -12,6 +13,9 @@ use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
 use crate::shared::Shared;
 use crate::stop::{Stop, Urgency};
 
+/// How long a shutdown waits for the commit of its confirmations. A member without a majority would wait in vain.
+const CONFIRMATION_DEADLINE: Duration = Duration::from_secs(3);
+
 /// Gives connections time to complete pending requests, and then aborts the connections that are still open. If the
 /// engine has failed, only waits briefly. The listener must have stopped accepting clients.
 pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
@@ -21,6 +25,17 @@ pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
         let _ = tokio::time::timeout(FATAL_DRAIN_DEADLINE, connections.all_closed()).await;
         return;
     }
+    close_connections(shared, stop).await;
+    if let Some(redelivery) = shared.redelivery.get() {
+        tokio::select! {
+            _ = tokio::time::timeout(CONFIRMATION_DEADLINE, redelivery.all_committed()) => {}
+            () = stop.requested(Urgency::Now) => {}
+        }
+    }
+}
+
+async fn close_connections(shared: &Shared, stop: &Stop) {
+    let connections = &shared.connections;
     tokio::select! {
         () = connections.all_closed() => return,
         () = stop.requested(Urgency::Now) => {}

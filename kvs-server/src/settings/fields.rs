@@ -97,6 +97,7 @@ pub const FIELDS: &[Field] = &[
     fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),
     fixed("notifyKeyspaceEvents", "CLASSES", "none", "classes of keyspace notifications that are always on, as in Redis, such as KEA; clients can add others"),
     fixed("queues", "KEY,...", "none", "keys whose lengths are metrics, at most 64, separated by commas; db1=KEY names a key of database 1"),
+    fixed("redeliver", "KEY,...", "none", "queues whose popped jobs return unless they reach a worker, written as in queues; a trailing * names a prefix"),
     fixed(
         "authTokens",
         "FILE",
@@ -336,6 +337,7 @@ mod tests {
             termination_log: Some("t".into()),
             notify_keyspace_events: Some("KEA".into()),
             queues: Some(MemberList(vec!["jobs".into()])),
+            redeliver: Some(MemberList(vec!["queue:*".into()])),
             auth_tokens: Some("a".into()),
             tls: Some(TlsConfig {
                 cert: Some("c".into()),

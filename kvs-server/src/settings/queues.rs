@@ -1,4 +1,4 @@
-//! Parses the setting `queues`, which names the keys whose lengths are metrics.
+//! Parses the settings that name queues: `queues`, whose lengths are metrics, and `redeliver`.
 
 use std::collections::BTreeSet;
 
@@ -12,24 +12,59 @@ const MAX_KEY_CHARS: usize = 256;
 /// The database and the key of each queue.
 pub(crate) type Queues = BTreeSet<(u8, String)>;
 
+/// Parses `queues`.
+///
 /// # Errors
 /// A message that names the setting and the invalid item.
 pub(crate) fn parse(list: Option<&MemberList>) -> Result<Queues, String> {
+    let queues = parse_names("queues", list)?;
+    match queues.iter().find(|(_, key)| key.contains('*')) {
+        Some((_, key)) => Err(format!("queues takes keys, not patterns; list each key of '{key}'")),
+        None => Ok(queues),
+    }
+}
+
+/// Like [`parse`], for `redeliver`. A prefix keeps its `*`.
+pub(crate) fn parse_redeliver(list: Option<&MemberList>, has_shards: bool) -> Result<Queues, String> {
+    let names = parse_names("redeliver", list)?;
+    if has_shards && !names.is_empty() {
+        return Err(
+            "redeliver does not work in a store with shards; remove it, or give the jobs their own store".into()
+        );
+    }
+    for (_, name) in &names {
+        if name.strip_suffix('*').unwrap_or(name).contains('*') {
+            return Err(format!("redeliver takes a * only at the end of a name, as in queue:*, not '{name}'"));
+        }
+        // Such a name would silently protect no queue.
+        if name.contains(char::is_whitespace) {
+            return Err(format!("redeliver takes names without white space, not '{name}'; separate them by commas"));
+        }
+    }
+    Ok(names)
+}
+
+/// Whether a name of `redeliver` stands for a key.
+pub(crate) fn covers((own_database, name): &(u8, String), database: u8, key: &[u8]) -> bool {
+    let prefix = name.strip_suffix('*');
+    *own_database == database && prefix.map_or(key == name.as_bytes(), |prefix| key.starts_with(prefix.as_bytes()))
+}
+
+fn parse_names(setting: &str, list: Option<&MemberList>) -> Result<Queues, String> {
     let items = list.into_iter().flat_map(|list| &list.0).filter(|item| !item.is_empty());
-    let queues: Queues = items.map(|item| queue_of(item)).collect::<Result<_, _>>()?;
+    let queues: Queues = items.map(|item| queue_of(setting, item)).collect::<Result<_, _>>()?;
     if queues.len() > MAX_QUEUES {
-        return Err(format!("queues has {} keys, and the limit is {MAX_QUEUES}; remove some", queues.len()));
+        return Err(format!("{setting} has {} keys, and the limit is {MAX_QUEUES}; remove some", queues.len()));
     }
     Ok(queues)
 }
 
-fn queue_of(item: &str) -> Result<(u8, String), String> {
+fn queue_of(setting: &str, item: &str) -> Result<(u8, String), String> {
     let (database, key) = item.split_once('=').unwrap_or(("db0", item));
     let database = database.strip_prefix("db").and_then(|number| number.parse().ok());
     match database.filter(|number| *number < DATABASES) {
-        None => Err(format!("queues takes KEY, or db0=KEY to db{}=KEY, not '{item}'", DATABASES - 1)),
-        Some(_) if key.contains('*') => Err(format!("queues takes keys, not patterns; list each key of '{item}'")),
+        None => Err(format!("{setting} takes KEY, or db0=KEY to db{}=KEY, not '{item}'", DATABASES - 1)),
         Some(database) if (1..=MAX_KEY_CHARS).contains(&key.chars().count()) => Ok((database, key.to_owned())),
-        Some(_) => Err(format!("queues takes keys of 1 to {MAX_KEY_CHARS} characters, not '{item}'")),
+        Some(_) => Err(format!("{setting} takes keys of 1 to {MAX_KEY_CHARS} characters, not '{item}'")),
     }
 }

@@ -25,6 +25,7 @@ mod partitions;
 mod pipelines;
 mod queues;
 mod random_faults;
+mod redelivery;
 mod resources;
 mod shards;
 mod sizes;

@@ -15,12 +15,12 @@ const TAKE_DUE: &str = "local job = redis.call('ZRANGE', 'schedule', 0, 0)[1] if
 const MOVE_DUE: &str = "local job = redis.call('ZRANGE', 'retry', 0, 0)[1] redis.call('ZREMRANGEBYRANK', 'retry', 0, 0) return redis.call('RPUSH', 'due', job)";
 
 /// The members and the MiB of each volume: one server, and a group, which needs twice the space.
-const fn stores(mebibytes: u64) -> [(usize, u64); 2] {
+pub(super) const fn stores(mebibytes: u64) -> [(usize, u64); 2] {
     [(1, mebibytes), (MEMBERS, 2 * mebibytes)]
 }
 
 /// Starts a store whose members have volumes of this size.
-fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Members, Vec<LoopMount>) {
+pub(super) fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Members, Vec<LoopMount>) {
     let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
     let members = store_of(count, arguments);
     disks.iter().enumerate().for_each(|(number, disk)| put_on(disk, &members, number));

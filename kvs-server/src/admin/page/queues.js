@@ -1,4 +1,4 @@
-// Shows the depth of the named queues, and how it has changed while the page was open.
+// Shows the depth of the named queues, and how it has changed while the page was open. Also shows their held jobs.
 //
 // Invariant: the history covers at most HISTORY_MS.
 
@@ -13,7 +13,7 @@ const HISTORY_MS = 300_000;
 const TREND_MS = 60_000;
 const [WIDTH, HEIGHT] = [100, 20];
 
-/** The name as in the setting queues. @param {Queue} queue */
+/** The name as in the settings. @param {{database: number, key: string}} queue */
 const nameOf = ({ database, key }) => (database || key.includes("=") ? `db${database}=${key}` : key);
 
 /** A stream keeps its entries after their delivery, so its length says little. @param {Queue} queue */
@@ -35,8 +35,8 @@ export class QueueHistory {
   }
 
   /** @param {import("./status").Status} status */
-  card({ queues, shards }) {
-    if (!queues) return undefined;
+  card({ queues = [], redeliver, shards }) {
+    if (queues.length === 0 && !redeliver) return undefined;
     const rows = queues.map((queue) => {
       const name = element("span", "address", nameOf(queue));
       const depth = depthOf(queue);
@@ -50,10 +50,19 @@ export class QueueHistory {
     return card(
       "Queues",
       [],
-      table(["key", "waiting", "trend", ""], rows),
+      rows.length > 0 && table(["key", "waiting", "trend", ""], rows),
       hasUnknown && element("p", "muted", `A key is unknown if ${causes}.`),
+      redeliver && table(["redeliver", "held", "returned", "abandoned"], redeliver.map(heldJobs)),
     );
   }
+}
+
+/** @param {import("./status").Redelivered} named */
+function heldJobs(named) {
+  const name = element("span", "address", nameOf(named));
+  if (!named.jobs) return [name, muted("unknown"), "", ""];
+  const { held, returned, abandoned } = named.jobs;
+  return [name, count(held), count(returned), abandoned > 0 ? dot("warn", count(abandoned)) : "0"];
 }
 
 /** @param {Reading[]} readings at least one */

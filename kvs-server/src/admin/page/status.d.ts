@@ -30,6 +30,7 @@ export interface Status {
   replication?: Replication;
   shards?: Shards;
   queues?: Queue[];
+  redeliver?: Redelivered[];
   events?: Event[];
 }
 
@@ -38,6 +39,12 @@ export interface Queue {
   key: string;
   length: number | null;
   undelivered?: number;
+}
+
+export interface Redelivered {
+  database: number;
+  key: string;
+  jobs: { held: number; returned: number; abandoned: number } | null;
 }
 
 export type Event = { atMs: number } & (

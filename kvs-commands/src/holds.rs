@@ -1,0 +1,13 @@
+//! Keeps a copy of a job from its pop until its worker has it. This copy is the job's *hold*. `take` writes holds,
+//! `sweep` returns them, and the server decides when a hold ends.
+//!
+//! Invariants:
+//! * a job leaves its queue and gets its hold in one atomic step, and returns in one;
+//! * holds are ordinary keys of the queue's database, so they go wherever the data goes.
+
+mod layout;
+pub(crate) mod sweep;
+pub(crate) mod take;
+
+pub use layout::{Queue, Receipt};
+pub use sweep::{Fate, Holds, Page};

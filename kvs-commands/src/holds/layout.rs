@@ -1,0 +1,84 @@
+//! Names the keys and the fields of holds. FORMAT.md describes them.
+
+use std::fmt;
+use std::hash::{DefaultHasher, Hasher as _};
+
+use serde::{Deserialize, Serialize};
+
+/// The hash that has a field for each queue with holds. Its value is the number of jobs that have returned.
+pub(super) const INDEX: &[u8] = b"kvs:redeliver";
+
+/// A list or a sorted set whose jobs are held.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Queue {
+    /// The number of its database.
+    pub database: u8,
+    /// Its key.
+    #[serde(with = "kvs_engine::text")]
+    pub name: Vec<u8>,
+}
+
+impl Queue {
+    /// The hash of its holds.
+    pub(crate) fn held(&self) -> Vec<u8> {
+        [b"{", &self.name[..], b"}:held"].concat()
+    }
+
+    /// The key of its jobs that no longer return. It has the type of the queue.
+    #[must_use]
+    pub fn abandoned(&self) -> Vec<u8> {
+        [b"{", &self.name[..], b"}:abandoned"].concat()
+    }
+}
+
+/// Identifies one hold. The receipts of a queue sort in the order of their pops.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Receipt {
+    /// Where the job came from.
+    pub queue: Queue,
+    /// `TIME:ID:DIGEST:PLACE`.
+    pub field: String,
+}
+
+impl Receipt {
+    pub(super) fn new(queue: Queue, now: u64, id: u64, job: &[u8], place: Place) -> Self {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(job);
+        Self { queue, field: format!("{now}:{id:016x}:{:016x}:{place}", hasher.finish()) }
+    }
+
+    /// A text that is the same for all holds of one job.
+    #[must_use]
+    pub fn digest(&self) -> &str {
+        self.field.split(':').nth(2).unwrap_or_default()
+    }
+}
+
+/// Where a job was in its queue.
+#[derive(Clone, Copy)]
+pub(super) enum Place {
+    Left,
+    Right,
+    Score(f64),
+}
+
+impl Place {
+    /// `None` if the field is not that of a hold.
+    pub(super) fn of(field: &[u8]) -> Option<Self> {
+        match str::from_utf8(field).ok()?.splitn(4, ':').nth(3)? {
+            "left" => Some(Self::Left),
+            "right" => Some(Self::Right),
+            score => score.parse().ok().filter(|score: &f64| !score.is_nan()).map(Self::Score),
+        }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Left => formatter.write_str("left"),
+            Self::Right => formatter.write_str("right"),
+            Self::Score(score) => write!(formatter, "{score:?}"),
+        }
+    }
+}

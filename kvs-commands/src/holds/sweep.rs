@@ -1,0 +1,189 @@
+//! Lists holds and returns their jobs, with commands that clients can't send.
+
+use kvs_engine::{Kind, Outcome};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::layout::{INDEX, Place, Queue, Receipt};
+use crate::args::{Args, Key, Keys, NO_KEY};
+use crate::draft::Draft;
+use crate::encoding::unwrap;
+use crate::row::{READ, REMOVE, Row, row};
+use crate::value::{Failure, OK, Result, Value};
+
+/// Other requests wait while a page is read.
+const QUEUES_OF_PAGE: usize = 64;
+/// A page has at most this many holds of one queue. The others show when these have ended.
+const HOLDS_OF_QUEUE: u64 = 10_000;
+const COMPUTED: Keys = NO_KEY.and_computed();
+
+pub(crate) const LIST_HOLDS: &Row = &row("listholds cursor", 2, READ, COMPUTED, list_holds, "Lists holds.");
+pub(crate) const RETURN_HOLD: &Row =
+    &row("returnhold key field abandons", 4, REMOVE, COMPUTED, return_hold, "Returns a held job.");
+pub(crate) const UNLIST_QUEUE: &Row =
+    &row("unlistqueue key", 2, REMOVE, COMPUTED, unlist_queue, "Takes a queue out of the index of holds.");
+
+/// Some of the queues in the index of a database.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Page {
+    /// The holds of each queue.
+    pub queues: Vec<Holds>,
+    /// The cursor of the next page; 0 after the last one.
+    pub next: u64,
+}
+
+/// The holds of one queue.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Holds {
+    /// The queue.
+    pub queue: Queue,
+    fields: Vec<String>,
+    /// The number of jobs that are held.
+    pub held: u64,
+    /// The number of jobs that have returned so far.
+    pub returned: u64,
+    /// The number of jobs that no longer return.
+    pub abandoned: u64,
+}
+
+/// What has become of a job that was due to return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fate {
+    /// Its hold had ended meanwhile.
+    Confirmed,
+    /// It is in its queue again.
+    Returned,
+    /// It is in the [key of abandoned jobs](Queue::abandoned).
+    Abandoned,
+}
+
+impl Page {
+    /// Reads the outcome of [`Batch::list_holds`](crate::Batch::list_holds).
+    ///
+    /// # Errors
+    /// The error of the command.
+    pub fn of(outcome: Outcome) -> Result<Self> {
+        from_reply(outcome)
+    }
+}
+
+impl Fate {
+    /// Reads the outcome of [`Batch::return_hold`](crate::Batch::return_hold).
+    ///
+    /// # Errors
+    /// The error of the command.
+    pub fn of(outcome: Outcome) -> Result<Self> {
+        from_reply(outcome)
+    }
+}
+
+impl Holds {
+    /// One receipt for each listed hold.
+    pub fn receipts(&self) -> impl Iterator<Item = Receipt> {
+        self.fields.iter().map(|field| Receipt { queue: self.queue.clone(), field: field.clone() })
+    }
+
+    /// Whether the index no longer needs the queue.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        [self.held, self.returned, self.abandoned] == [0; 3]
+    }
+
+    fn read(draft: &mut Draft, args: &Args, name: &[u8]) -> Result<Self> {
+        let queue = Queue { database: args.database, name: name.to_vec() };
+        let (held_name, abandoned_name) = (queue.held(), queue.abandoned());
+        let (held_key, abandoned_key) = (args.computed_key(&held_name)?, args.computed_key(&abandoned_name)?);
+
+        let (mut held, mut fields) = (0, Vec::new());
+        if draft.kind(&held_key)? == Some(Kind::Hash) {
+            let mut hash = draft.hash(&held_key)?;
+            held = hash.len();
+            let found = hash.fields(0..held.min(HOLDS_OF_QUEUE))?.into_iter();
+            fields = found.filter(|field| Place::of(field).is_some()).flat_map(String::from_utf8).collect();
+        }
+        let abandoned = match draft.kind(&abandoned_key)? {
+            Some(Kind::List) => draft.list(&abandoned_key)?.len(),
+            Some(Kind::SortedSet) => draft.sorted_set(&abandoned_key)?.len(),
+            _ => 0,
+        };
+        Ok(Self { queue, fields, held, returned: returns(draft, args, name)?, abandoned })
+    }
+}
+
+/// `LISTHOLDS cursor`.
+fn list_holds(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let cursor = number(args.word());
+    let (listed, next) = draft.hash(&args.computed_key(INDEX)?)?.scan(cursor, QUEUES_OF_PAGE)?;
+    let queues = listed.iter().map(|(name, _)| Holds::read(draft, &args, name)).collect::<Result<_>>()?;
+    Ok(to_reply(&Page { queues, next }))
+}
+
+/// `RETURNHOLD key field (0 | 1)`. A job is also abandoned if its queue has got another type.
+fn return_hold(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let queue = Queue { database: args.database, name: args.word().to_vec() };
+    let (field, abandons) = (args.word(), args.word() == b"1");
+    let place = Place::of(field).ok_or_else(Failure::syntax)?;
+    let mut held = draft.hash(&args.computed_key(&queue.held())?)?;
+    let Some(job) = held.get(field)? else { return Ok(to_reply(&Fate::Confirmed)) };
+    held.remove(field)?;
+
+    let key = args.computed_key(&queue.name)?;
+    let former_kind = if matches!(place, Place::Score(_)) { Kind::SortedSet } else { Kind::List };
+    if abandons || draft.kind(&key)?.is_some_and(|kind| kind != former_kind) {
+        put(draft, &args.computed_key(&queue.abandoned())?, &job, place)?;
+        return Ok(to_reply(&Fate::Abandoned));
+    }
+    put(draft, &key, &job, place)?;
+    let returned = returns(draft, &args, &queue.name)?.saturating_add(1);
+    draft.hash(&args.computed_key(INDEX)?)?.insert(&queue.name, returned.to_string().as_bytes())?;
+    Ok(to_reply(&Fate::Returned))
+}
+
+/// `UNLISTQUEUE key`.
+fn unlist_queue(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let name = args.word();
+    if Holds::read(draft, &args, name)?.is_unused() {
+        draft.hash(&args.computed_key(INDEX)?)?.remove(name)?;
+    }
+    Ok(OK)
+}
+
+fn put(draft: &mut Draft, key: &Key, job: &[u8], place: Place) -> Result<()> {
+    let (class, event) = match place {
+        Place::Left => {
+            draft.list(key)?.insert(0, job)?;
+            (b'l', "lpush")
+        }
+        Place::Right => {
+            let mut list = draft.list(key)?;
+            list.insert(list.len(), job)?;
+            (b'l', "rpush")
+        }
+        Place::Score(score) => {
+            // A job that was scheduled again keeps its new time.
+            draft.sorted_set(key)?.update(job, |newer| newer.or(Some(score)))?;
+            (b'z', "zadd")
+        }
+    };
+    draft.notify(class, event, key.stored())
+}
+
+/// How many jobs have returned to a queue.
+fn returns(draft: &mut Draft, args: &Args, name: &[u8]) -> Result<u64> {
+    Ok(draft.hash(&args.computed_key(INDEX)?)?.get(name)?.map_or(0, |digits| number(&digits)))
+}
+
+fn number(digits: &[u8]) -> u64 {
+    str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0)
+}
+
+fn to_reply(value: &impl Serialize) -> Value {
+    Value::Bytes(serde_json::to_vec(value).expect("names and numbers have a JSON form"))
+}
+
+fn from_reply<T: DeserializeOwned>(outcome: Outcome) -> Result<T> {
+    let reply = unwrap(outcome)?;
+    // The first line has the length.
+    let json = reply.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
+    serde_json::from_slice(json).map_err(Failure::invalid)
+}

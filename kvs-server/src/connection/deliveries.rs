@@ -1,0 +1,225 @@
+//! `Deliveries` follows the [held jobs](kvs_commands::holds) of one connection, and confirms each when there is evidence
+//! that the client has it.
+//!
+//! | the job came from | evidence |
+//! |---|---|
+//! | a pop | TCP has acknowledged the reply, and the client sends more, or is still connected after [`CONFIRM_AFTER`] |
+//! | a *poll*, which is a script that takes a scheduled job | the next push or poll succeeds, with no error before it |
+//!
+//! Invariants:
+//! * a close confirms nothing, because Celery closes in order after it has dropped a job;
+//! * input that arrived before a reply is no evidence for that reply.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvs_commands::holds::Receipt;
+use kvs_commands::{Command, Failure, Request};
+use kvs_engine::{Error, Outcome};
+use kvs_protocol::ErrorCode;
+use tokio::net::TcpStream;
+
+use super::tcp_state::{has_closed, unacknowledged_bytes, unread_bytes};
+use crate::metrics::Metrics;
+use crate::responses::reply::Reply;
+use crate::shared::Shared;
+use crate::shared::redelivery::Redelivery;
+
+/// Sidekiq sends nothing while a job runs. With a longer time, each deployment would repeat more running jobs.
+const CONFIRM_AFTER: Duration = Duration::from_secs(1);
+
+pub(super) struct Deliveries {
+    redelivery: Arc<Redelivery>,
+    metrics: Arc<Metrics>,
+    /// The pending requests that take or pass on a job, by number.
+    pending: VecDeque<(u64, Step)>,
+    /// The jobs whose replies are being encoded, each with whether it came from a pop.
+    encoded: Vec<(Receipt, bool)>,
+    /// The unconfirmed jobs of pops and of polls, oldest first.
+    popped: VecDeque<Delivery>,
+    polled: VecDeque<Delivery>,
+    /// How many bytes the connection has read and written.
+    received_bytes: u64,
+    sent_bytes: u64,
+    /// Until when a shutdown waits for evidence.
+    stay_until: Option<Instant>,
+}
+
+/// What a request does with jobs.
+enum Step {
+    /// `may_retry` ends when the pop is repeated without a hold.
+    Pop {
+        command: Command,
+        may_retry: bool,
+    },
+    /// `input_bytes` is what the connection had read with the request.
+    Poll {
+        input_bytes: u64,
+    },
+    Push {
+        input_bytes: u64,
+    },
+}
+
+struct Delivery {
+    receipt: Receipt,
+    /// Where the reply ends in the connection's output.
+    reply_end: u64,
+    /// Where the input ends that had arrived before the reply.
+    input_end: u64,
+    /// When an open connection counts as evidence. The time begins again with each write of a part of the reply.
+    confirm_at: Instant,
+}
+
+impl Deliveries {
+    /// `None` without the setting `redeliver`.
+    pub(super) fn new(shared: &Shared) -> Option<Box<Self>> {
+        Some(Box::new(Self {
+            redelivery: Arc::clone(shared.redelivery.get()?),
+            metrics: Arc::clone(&shared.metrics),
+            pending: VecDeque::new(),
+            encoded: Vec::new(),
+            popped: VecDeque::new(),
+            polled: VecDeque::new(),
+            received_bytes: 0,
+            sent_bytes: 0,
+            stay_until: None,
+        }))
+    }
+
+    /// Makes a request ask for a hold if it can take a job from a named queue. Returns whether it can.
+    pub(super) fn accept(&mut self, number: u64, request: &mut Request) -> bool {
+        let input_bytes = self.received_bytes;
+        if let Request::Command(command) = request
+            && self.redelivery.ask_for_hold(command)
+        {
+            let pop = request.blocking().map(|command| Step::Pop { command: command.clone(), may_retry: true });
+            self.pending.push_back((number, pop.unwrap_or(Step::Poll { input_bytes })));
+            return true;
+        }
+        if !self.polled.is_empty() && pushes(request) {
+            self.pending.push_back((number, Step::Push { input_bytes }));
+        }
+        false
+    }
+
+    /// If a pop was refused for its size or for lack of space, returns it without its hold, so that the queue drains.
+    pub(super) fn retry(&mut self, number: u64, reply: &Reply) -> Option<Command> {
+        let (first, Step::Pop { command, may_retry }) = self.pending.front_mut()? else { return None };
+        let lacks_room = matches!(reply, Reply::Engine(Err(Error::NoSpace { .. } | Error::TooLarge { .. })));
+        (*first == number && lacks_room && std::mem::take(may_retry)).then(|| command.without_hold())
+    }
+
+    /// Records the result of a request before it is encoded. `receipt` is for the job in that result.
+    pub(super) fn finish(&mut self, number: u64, receipt: Option<Receipt>, result: &mut Result<Outcome, Failure>) {
+        let step = self.pending.pop_front_if(|(first, _)| *first == number).map(|(_, step)| step);
+        let reply = match result {
+            Ok(Outcome::Value(Some(reply))) => reply,
+            Ok(_) => return,
+            Err(failure) => {
+                let_sidekiq_retry(failure);
+                return self.polled.clear();
+            }
+        };
+        match &step {
+            Some(Step::Pop { command, .. }) if receipt.is_none() && command.has_popped_from_queue(reply) => {
+                self.metrics.holds.record_unheld();
+            }
+            Some(Step::Push { .. }) if is_failed_transaction(reply) => self.polled.clear(),
+            Some(Step::Push { input_bytes }) => self.confirm_polled(*input_bytes, 1),
+            Some(Step::Poll { input_bytes }) => self.confirm_polled(*input_bytes, usize::MAX),
+            Some(Step::Pop { .. }) | None => {}
+        }
+        self.encoded.extend(receipt.map(|receipt| (receipt, matches!(step, Some(Step::Pop { .. })))));
+    }
+
+    /// Begins to wait for evidence of the jobs that were just encoded. `output_bytes` have not been written yet.
+    pub(super) fn begin(&mut self, output_bytes: usize, socket: Option<&TcpStream>, now: Instant) {
+        for (receipt, is_popped) in self.encoded.drain(..) {
+            let delivery = Delivery {
+                receipt,
+                reply_end: self.sent_bytes + output_bytes as u64,
+                input_end: self.received_bytes + socket.map_or(0, unread_bytes),
+                confirm_at: now + CONFIRM_AFTER,
+            };
+            self.stay_until = Some(delivery.confirm_at);
+            if is_popped { &mut self.popped } else { &mut self.polled }.push_back(delivery);
+        }
+    }
+
+    pub(super) fn record_sent(&mut self, bytes: usize, now: Instant) {
+        for delivery in self.popped.iter_mut().rev().take_while(|delivery| delivery.reply_end > self.sent_bytes) {
+            delivery.confirm_at = now + CONFIRM_AFTER;
+            self.stay_until = Some(delivery.confirm_at);
+        }
+        self.sent_bytes += bytes as u64;
+    }
+
+    pub(super) fn record_received(&mut self, bytes: usize, socket: Option<&TcpStream>) {
+        self.received_bytes += bytes as u64;
+        let received_bytes = self.received_bytes;
+        self.confirm_popped(socket, |delivery| delivery.input_end < received_bytes);
+    }
+
+    /// When to call [`check`](Self::check).
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.popped.front().map(|delivery| delivery.confirm_at).into_iter().chain(self.stay_until).min()
+    }
+
+    /// Confirms the popped jobs whose client has stayed long enough.
+    pub(super) fn check(&mut self, socket: Option<&TcpStream>, now: Instant) {
+        self.stay_until.take_if(|until| *until <= now);
+        let is_due = |delivery: &Delivery| delivery.confirm_at <= now;
+        if self.popped.front().is_some_and(is_due) && !socket.is_some_and(has_closed) {
+            self.confirm_popped(socket, is_due);
+        }
+        if let Some(unacknowledged) = self.popped.front_mut().filter(|delivery| is_due(delivery)) {
+            unacknowledged.confirm_at = now + CONFIRM_AFTER;
+        }
+    }
+
+    /// Whether a shutdown should go on serving the connection, so that its jobs don't run twice.
+    pub(super) fn awaits_evidence(&self, is_blocked: bool) -> bool {
+        let has_jobs = !self.popped.is_empty() || !self.polled.is_empty();
+        let may_get_job = !is_blocked && self.pending.iter().any(|(_, step)| !matches!(step, Step::Push { .. }));
+        has_jobs && self.stay_until.is_some() || may_get_job
+    }
+
+    fn confirm_popped(&mut self, socket: Option<&TcpStream>, has_evidence: impl Fn(&Delivery) -> bool) {
+        if !self.popped.front().is_some_and(&has_evidence) {
+            return;
+        }
+        let acknowledged = self.sent_bytes.saturating_sub(socket.map_or(0, unacknowledged_bytes));
+        while let Some(delivery) = self.popped.pop_front_if(|it| it.reply_end <= acknowledged && has_evidence(it)) {
+            self.redelivery.confirm(delivery.receipt);
+        }
+    }
+
+    fn confirm_polled(&mut self, input_bytes: u64, max_jobs: usize) {
+        let answered = std::iter::from_fn(|| self.polled.pop_front_if(|delivery| delivery.input_end < input_bytes));
+        answered.take(max_jobs).for_each(|delivery| self.redelivery.confirm(delivery.receipt));
+    }
+}
+
+fn pushes(request: &Request) -> bool {
+    let is_push = |command: &Command| matches!(command.row.name, "lpush" | "rpush");
+    match request {
+        Request::Command(command) => is_push(command),
+        Request::Transaction(commands) => commands.iter().any(is_push),
+        _ => false,
+    }
+}
+
+/// Whether the encoded reply of `EXEC` is null, or may have an error among its results.
+fn is_failed_transaction(reply: &[u8]) -> bool {
+    matches!(reply, b"*-1\r\n" | b"_\r\n") || reply.windows(2).any(|pair| pair == b"\n-")
+}
+
+/// After `LOADING`, Sidekiq would drop a failed job instead of storing its retry. This word makes it connect again and
+/// repeat the request once.
+fn let_sidekiq_retry(failure: &mut Failure) {
+    if failure.code == ErrorCode::NoLeader && failure.text.starts_with("LOADING ") {
+        failure.text.push_str(" (NOREPLICAS)");
+    }
+}

@@ -1,0 +1,120 @@
+//! Lists the holds of jobs once a second, for the metrics and for `/status`. On a single server and on a leader, also
+//! returns the jobs that no worker has confirmed in time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use kvs_commands::holds::{Fate, Holds, Page};
+use kvs_commands::{Batch, Failure};
+use kvs_engine::LogThrottle;
+
+use super::hold_ages::{Due, HoldAges, MAX_RETURNS};
+use crate::shared::Shared;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// This many changes are submitted together, so that they share a commit.
+const CHANGES_AT_ONCE: usize = 64;
+
+/// Runs until the task is aborted.
+pub(super) async fn run(shared: &Shared) {
+    let Some(redelivery) = shared.redelivery.get() else { return };
+    let databases: BTreeSet<u8> = redelivery.names.iter().map(|(database, _)| *database).collect();
+    let mut sweeper = Sweeper { shared, ages: HoldAges::default(), failures: LogThrottle::default() };
+    loop {
+        sweeper.pass(&databases).await;
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+struct Sweeper<'a> {
+    shared: &'a Shared,
+    ages: HoldAges,
+    failures: LogThrottle,
+}
+
+impl Sweeper<'_> {
+    async fn pass(&mut self, databases: &BTreeSet<u8>) {
+        let server = self.shared.handler.server_info();
+        if server.has_lost_group() || server.is_sealed() {
+            return self.ages.restart();
+        }
+        let (mut queues, mut is_complete) = (Vec::new(), true);
+        for database in databases {
+            if let Err(failure) = self.list(*database, &mut queues).await {
+                self.report(&failure);
+                is_complete = false;
+            }
+        }
+        if is_complete {
+            self.shared.metrics.holds.set(&queues, server.may_write());
+        }
+        if !server.may_write() {
+            return self.ages.restart();
+        }
+
+        let due = self.ages.pass(queues.iter().flat_map(Holds::receipts));
+        for of_queue in due.chunk_by(|one, next| one.receipt.queue == next.receipt.queue) {
+            self.return_jobs(of_queue).await;
+        }
+        queues.retain(Holds::is_unused);
+        for unused in queues.chunks(CHANGES_AT_ONCE) {
+            // After a failure, the next pass finds the queue again.
+            join_all(unused.iter().map(|it| self.shared.run_own(|scripts| Batch::unlist_queue(&it.queue, scripts))))
+                .await;
+        }
+    }
+
+    async fn list(&self, database: u8, queues: &mut Vec<Holds>) -> Result<(), Failure> {
+        let mut cursor = 0;
+        loop {
+            let page = Page::of(self.shared.run_own(|scripts| Batch::list_holds(database, cursor, scripts)).await?)?;
+            queues.extend(page.queues);
+            cursor = page.next;
+            if cursor == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the due jobs of one queue, one after the other, which keeps their order.
+    async fn return_jobs(&mut self, due: &[Due]) {
+        let (mut returned, mut abandoned) = (0, 0);
+        for Due { receipt, has_returned_too_often } in due {
+            let ran =
+                self.shared.run_own(|scripts| Batch::return_hold(receipt, *has_returned_too_often, scripts)).await;
+            match ran.map_err(Failure::from).and_then(Fate::of) {
+                Ok(Fate::Confirmed) => {}
+                Ok(Fate::Returned) => {
+                    self.ages.record_return(receipt);
+                    returned += 1;
+                }
+                Ok(Fate::Abandoned) => abandoned += 1,
+                Err(failure) if self.shared.handler.server_info().may_write() => self.report(&failure),
+                Err(_) => break,
+            }
+        }
+
+        let queue = &due[0].receipt.queue;
+        let (database, key) = (queue.database, queue.name.escape_ascii());
+        if returned > 0 {
+            tracing::info!(database, jobs = returned, "returned jobs to {key}, because no worker has confirmed them");
+        }
+        if abandoned > 0 {
+            tracing::warn!(
+                database,
+                jobs = abandoned,
+                "moved jobs to {}, because they have returned {MAX_RETURNS} times, or {key} has another type",
+                queue.abandoned().escape_ascii()
+            );
+        }
+    }
+
+    fn report(&self, failure: &Failure) {
+        if self.shared.handler.server_info().may_write()
+            && let Some(times) = self.failures.count()
+        {
+            tracing::warn!(times, error = failure.text, "cannot return the held jobs of kvs:redeliver; will retry");
+        }
+    }
+}

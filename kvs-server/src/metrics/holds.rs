@@ -1,0 +1,87 @@
+//! Holds the latest count of held jobs, and exports it.
+//!
+//! Invariant: the queues of a prefix are summed, so clients can't add series, and no key shows that the user has not named.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Instant;
+
+use kvs_commands::holds::Holds;
+use kvs_protocol::status::{HeldJobs, Redelivered};
+
+use super::catalogue::{QUEUE_ABANDONED, QUEUE_HELD, QUEUE_RETURNED, QUEUE_UNHELD};
+use super::queues::{MAX_AGE, label};
+use super::registry::Builder;
+use crate::settings::queues::{Queues, covers};
+
+#[derive(Clone)]
+struct Count {
+    at: Instant,
+    /// One for each name.
+    jobs: Vec<HeldJobs>,
+    is_exported: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct HoldMetrics {
+    /// The setting `redeliver`.
+    names: OnceLock<Queues>,
+    /// The lock is never held during I/O.
+    latest: Mutex<Option<Count>>,
+    unheld: AtomicU64,
+}
+
+impl HoldMetrics {
+    pub(crate) fn enable(&self, names: Queues) {
+        self.names.get_or_init(|| names);
+    }
+
+    pub(crate) fn set(&self, queues: &[Holds], is_exported: bool) {
+        let sum = |name| {
+            let covered = queues.iter().filter(|holds| covers(name, holds.queue.database, &holds.queue.name));
+            covered.fold(HeldJobs::default(), |sum, holds| HeldJobs {
+                held: sum.held + holds.held,
+                returned: sum.returned.saturating_add(holds.returned),
+                abandoned: sum.abandoned + holds.abandoned,
+            })
+        };
+        let jobs = self.names.get().into_iter().flatten().map(sum).collect();
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Count { at: Instant::now(), jobs, is_exported });
+    }
+
+    /// Counts a job that a worker has got without a hold.
+    pub(crate) fn record_unheld(&self) {
+        self.unheld.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn latest(&self) -> Option<Count> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|count| count.at.elapsed() < MAX_AGE)
+    }
+
+    /// Describes the names for `/status`.
+    pub(crate) fn status(&self) -> Option<Vec<Redelivered>> {
+        let mut jobs = self.latest().into_iter().flat_map(|count| count.jobs);
+        let describe = |(database, key): &(u8, String)| Redelivered {
+            database: *database,
+            key: label(key.as_bytes()),
+            jobs: jobs.next(),
+        };
+        Some(self.names.get()?.iter().map(describe).collect())
+    }
+
+    /// Registers the values of one scrape.
+    pub(super) fn export(&self, to: &Builder) {
+        let Some(names) = self.names.get() else { return };
+        to.counter(&QUEUE_UNHELD).inc_by(self.unheld.load(Ordering::Relaxed));
+        let Some(Count { jobs, is_exported: true, .. }) = self.latest() else { return };
+        let (held, returned, abandoned) =
+            (to.gauges(&QUEUE_HELD), to.counters(&QUEUE_RETURNED), to.gauges(&QUEUE_ABANDONED));
+        for ((database, key), jobs) in names.iter().zip(jobs) {
+            let labels = [database.to_string(), label(key.as_bytes())];
+            held.with_label_values(&labels).set(jobs.held.cast_signed());
+            returned.with_label_values(&labels).inc_by(jobs.returned);
+            abandoned.with_label_values(&labels).set(jobs.abandoned.cast_signed());
+        }
+    }
+}
