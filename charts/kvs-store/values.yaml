@@ -61,6 +61,8 @@ archive: {}
 cache: {}
 # Keys whose lengths are metrics: ["queue:default", db1=celery]. A change restarts the server.
 queues: []
+# Queues whose popped jobs return unless they reach a worker: ["queue:*", schedule, retry]. A change restarts the server.
+redeliver: []
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals,
 # notifyKeyspaceEvents, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,

@@ -188,7 +188,7 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
 fn the_limits_of_a_request_reach_the_server_as_variables() {
     let set = stateful_set(
         &valid(&store_with(
-            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)], maxDataBytes: 1Gi, onlyExpiring: true}, queues: [celery, db1=$(a)]}",
+            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)], maxDataBytes: 1Gi, onlyExpiring: true}, queues: [celery, db1=$(a)], redeliver: ['queue:*', $(a)]}",
         )),
         &Observed::default(),
     );
@@ -203,6 +203,7 @@ fn the_limits_of_a_request_reach_the_server_as_variables() {
         {"name": "KVS_CACHE_DATABASES", "value": "1,2"},
         {"name": "KVS_CACHE_PREFIXES", "value": ":1:,$$(a)"},
         {"name": "KVS_QUEUES", "value": "celery,db1=$$(a)"},
+        {"name": "KVS_REDELIVER", "value": "queue:*,$$(a)"},
     ]);
     assert_eq!(serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"], variables);
 }

@@ -171,6 +171,9 @@ pub use values_schema::store_values_schema;
     "!has(self.shards) || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always'"
 ).message("shards may be set only when engineConfig.syncPolicy.mode is always, so that no shard forgets which slots it owns"))]
 #[x_kube(validation = Rule::new(
+    "!has(self.shards) || !has(self.redeliver) || size(self.redeliver) == 0"
+).message("redeliver does not work in a store with shards; remove it, or give the jobs their own store"))]
+#[x_kube(validation = Rule::new(
     "has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)"
 ).message("shardOf can't be added, removed or renumbered; change shards in the store that owns the shards"))]
 #[x_kube(validation = Rule::new(
@@ -238,6 +241,19 @@ pub struct KvsStoreSpec {
         inner(length(max = 256), regex(pattern = r"^(db([0-9]|1[0-5])=[^,\s*\x00]+|[^,\s*=\x00]+)$"))
     )]
     pub queues: Option<Vec<String>>,
+
+    /// The queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
+    /// prefix: queue:*, schedule and retry for Sidekiq, or celery* for Celery. Around a fault, a few jobs run twice.
+    /// Servers of version 0.7.0 and older ignore it. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 64),
+        inner(
+            length(max = 256),
+            regex(pattern = r"^(db([0-9]|1[0-5])=[^,\s*\x00]*[^,\s\x00]|[^,\s*=\x00]*[^,\s=\x00])$")
+        )
+    )]
+    pub redeliver: Option<Vec<String>>,
 
     /// Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
     /// keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.

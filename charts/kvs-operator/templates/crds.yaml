@@ -982,6 +982,17 @@ spec:
                 - Managed
                 - Paused
                 type: string
+              redeliver:
+                description: |-
+                  The queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
+                  prefix: queue:*, schedule and retry for Sidekiq, or celery* for Celery. Around a fault, a few jobs run twice.
+                  Servers of version 0.7.0 and older ignore it. A change restarts the server.
+                items:
+                  maxLength: 256
+                  pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]*[^,\s\x00]|[^,\s*=\x00]*[^,\s=\x00])$
+                  type: string
+                maxItems: 64
+                type: array
               replicas:
                 default: 1
                 description: |-
@@ -1471,6 +1482,8 @@ spec:
               rule: '!has(self.shards) || self.engine == ''kvs'''
             - message: shards may be set only when engineConfig.syncPolicy.mode is always, so that no shard forgets which slots it owns
               rule: '!has(self.shards) || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == ''always'''
+            - message: redeliver does not work in a store with shards; remove it, or give the jobs their own store
+              rule: '!has(self.shards) || !has(self.redeliver) || size(self.redeliver) == 0'
             - message: shardOf can't be added, removed or renumbered; change shards in the store that owns the shards
               rule: has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)
             - message: bootstrap is immutable; set it when you create the store

@@ -22,6 +22,12 @@
 - title: two replicas
   spec: {replicas: 2}
   reject: replicas must be 1, 3 or 5; an even number is no safer than the odd number below it
+- title: redelivery with shards
+  spec: {shards: 2, redeliver: ["queue:*"]}
+  reject: redeliver does not work in a store with shards
+- title: redelivery of a pattern
+  spec: {redeliver: ["bull:*:wait"]}
+  reject: spec.redeliver[0]
 - title: three replicas of sled
   spec: {engine: sled, replicas: 3}
   reject: replicas may be above 1 only when engine is kvs; sled has no replication

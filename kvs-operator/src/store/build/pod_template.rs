@@ -175,6 +175,7 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
         ("KVS_CACHE_DATABASES", databases.join(",")),
         ("KVS_CACHE_PREFIXES", cache.prefixes.join(",").replace('$', "$$")),
         ("KVS_QUEUES", store.spec.queues.as_deref().unwrap_or_default().join(",").replace('$', "$$")),
+        ("KVS_REDELIVER", store.spec.redeliver.as_deref().unwrap_or_default().join(",").replace('$', "$$")),
     ];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
     numbers.chain(switches).chain(texts).map(|(name, value)| EnvVar {
