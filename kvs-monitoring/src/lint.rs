@@ -151,7 +151,8 @@ fn alerts() -> Vec<String> {
             problem("needs a name with Kvs, and a summary and a description in sentences".to_owned());
         }
         for label in description.split("{{ $labels.").skip(1).filter_map(|rest| rest.split(' ').next()) {
-            if !alert.by.labels().contains(&label) && !expression.contains(&format!(", {label},")) {
+            let is_grouped_by = [',', ')'].iter().any(|end| expression.contains(&format!(", {label}{end}")));
+            if !alert.by.labels().contains(&label) && !is_grouped_by {
                 problem(format!("its description names {label}, which the alert does not have"));
             }
         }

@@ -585,6 +585,16 @@ KvsFlushed:
 - at: 10m
   series:
     'kvs_requests_total{S,op="clear",outcome="refused"}': 0+1x60
+KvsJobsAbandoned:
+- what: a job ends each worker that gets it
+  at: 13m
+  fires: {db: '0', key: 'queue:*', kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_abandoned_jobs{S,db="0",key="queue:*"}': 0x10 1x10
+- what: the job was moved back
+  at: 13m
+  series:
+    'kvs_queue_abandoned_jobs{S,db="0",key="queue:*"}': 1x10 0x10
 KvsQueueGrowing:
 - what: the workers stop
   at: 52m

@@ -152,7 +152,7 @@ test("three members show a failover, and then the loss of their majority", async
 
 test("a follower shows a queue, a flush, and a command that undoes the flush", async (context) => {
   const servers = serversOf(context);
-  const leader = await servers.startGroup("--queues", "mail,reports,db1=events,text");
+  const leader = await servers.startGroup("--queues", "mail,reports,db1=events,text", "--redeliver", "db2=due*");
   const watched = (leader + 1) % 3;
   servers.client(leader, "archive", "ARCHIVE_DIRECTORY", "--interval", "1s");
   const { page, card, says, shows, check } = await open(context, servers.url(watched));
@@ -163,6 +163,9 @@ test("a follower shows a queue, a flush, and a command that undoes the flush", a
   servers.run(leader, "SELECT 1\nXADD events 1 a 1\nXADD events 2 a 1\nXGROUP CREATE events secret-group 1\n");
   await shows("Queues", /mail200\+200 in \d+ s/);
   await shows("Queues", /textunknown.*db1=events1 undelivered/);
+  const take = `EVAL "redis.call('ZREM', KEYS[1], 'secret-job') return 'secret-job'" 1 due-secret\n`;
+  servers.run(leader, `SELECT 2\nZADD due-secret 1 secret-job\n${take}`);
+  await shows("Queues", "heldreturnedabandoneddb2=due*100");
   await check("queues");
 
   servers.run(leader, "FLUSHDB\n");

@@ -390,6 +390,15 @@ groups:
       description: The queue {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} keeps growing. Its workers have stopped or are too slow.
       runbook_url: docs/runbooks.md#kvsqueuegrowing
       summary: A queue keeps growing.
+  - alert: KvsJobsAbandoned
+    expr: max by (cluster, namespace, kvsstore, db, key) (kvs_queue_abandoned_jobs) > 0
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      description: Jobs of {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} have returned three times without reaching a worker that survives. They wait until you move or delete them.
+      runbook_url: docs/runbooks.md#kvsjobsabandoned
+      summary: Jobs no longer return to their queue.
   - alert: KvsArchiveLate
     expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_timestamp_seconds) > 120 unless on (cluster, namespace, kvsstore) (kvs_shard_slots unless kvs_shard_slots{shard="0"})
     for: 3m

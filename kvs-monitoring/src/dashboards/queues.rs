@@ -1,4 +1,4 @@
-//! The panels that show the depth of queues. They are empty for a store without the setting `queues`.
+//! The panels that show the queues. They are empty for a store without the settings `queues` and `redeliver`.
 
 use super::panel::Scale::Count;
 use super::panel::{Panel, lines};
@@ -32,6 +32,32 @@ pub(super) const PANELS: &[Panel] = &[
             Count,
             &[("max by (namespace, kvsstore, db, key, group) (kvs_queue_group_pending_entries{W})", GROUP)],
             "How many entries has a group received, but not acknowledged?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Redelivery",
+            Count,
+            &[
+                (
+                    "max by (namespace, kvsstore, db, key) (kvs_queue_held_jobs{W})",
+                    "held: {{kvsstore}} db{{db}} {{key}}",
+                ),
+                (
+                    "max by (namespace, kvsstore, db, key) (kvs_queue_returned_jobs_total{W})",
+                    "returned so far: {{kvsstore}} db{{db}} {{key}}",
+                ),
+                (
+                    "max by (namespace, kvsstore, db, key) (kvs_queue_abandoned_jobs{W})",
+                    "abandoned: {{kvsstore}} db{{db}} {{key}}",
+                ),
+                (
+                    "sum by (namespace, kvsstore) (kvs_queue_unheld_jobs_total{W})",
+                    "without a hold so far: {{kvsstore}}",
+                ),
+            ],
+            "How many popped jobs have not been confirmed by a worker?",
         )
     },
 ];

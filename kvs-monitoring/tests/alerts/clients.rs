@@ -86,6 +86,14 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| Box::new(Insisting::start(server.addr, "RPUSH q x\r\nQUIT\r\n", 1, Duration::from_millis(200))),
     },
     Fault {
+        name: "abandoned-job",
+        alerts: &["KvsJobsAbandoned"],
+        end: |server| server.ask("LMOVE {q}:abandoned q LEFT RIGHT\r\n").is_ok(),
+        server: |scene| plain(scene, "abandoned-job", &["--redeliver", "q"]),
+        // These keys are the result of three returns, which would take a minute.
+        begin: |server| Box::new(server.ask("RPUSH {q}:abandoned job\r\nHSET kvs:redeliver q 3\r\n").unwrap()),
+    },
+    Fault {
         name: "without-a-right",
         alerts: &["KvsRequestsForbidden"],
         end: heal,

@@ -128,6 +128,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         "65536",
         "--limits-slow-request-ms",
         "5",
+        "--redeliver",
+        "queue:*",
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();

@@ -83,8 +83,9 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
         round += 1;
         generate_load(&store, round).await?;
         let mut results = blocking(move || ask::everything(&api, 1, RANGE)).await?;
-        // This cluster has no standby. The same test in kvs-monitoring has one.
-        results.silent.retain(|query| !query.starts_with("alert KvsStandbyLate"));
+        // This cluster has no standby, and shards exclude `redeliver`. The same test in kvs-monitoring has both.
+        let absent = ["alert KvsStandbyLate", "alert KvsJobsAbandoned"];
+        results.silent.retain(|query| !absent.iter().any(|alert| query.starts_with(alert)));
         if results.silent.is_empty() { Ok(results) } else { Err(NotYet(format!("\n{}", results.silent.join("\n")))) }
     })
     .await?;
