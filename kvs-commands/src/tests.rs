@@ -126,8 +126,14 @@ fn a_script_that_exceeds_a_limit_changes_nothing() {
     let write_17_mib = "local mib = string.rep('x', 2^20) for key = 1, 17 do redis.pcall('set', key, mib) end";
     let store = Store::new();
     let mut connection = Connection::new(&store, Route::Direct);
-    connection.check(&[(&format!("EVAL \"{write_17_mib}\" 0"), "-ERR batch of ...")]);
-    connection.check(&[("EVAL \"redis.call('set', 'k', 1) while true do end\" 0", "-ERR ..."), ("EXISTS k 1", ":0")]);
+    connection.check(&[(&format!("EVAL \"{write_17_mib}\" 0"), "-ERR batch of ..."), ("EXISTS 1", ":0")]);
+
+    let limits = store.scripts.program_limits();
+    let scripts = crate::Scripts::with_limits(std::time::Duration::from_millis(200), limits);
+    let mut store = Store::new();
+    store.scripts = scripts.into();
+    let mut connection = Connection::new(&store, Route::Direct);
+    connection.check(&[("EVAL \"redis.call('set', 'k', 1) while true do end\" 0", "-ERR ..."), ("EXISTS k", ":0")]);
 }
 
 #[test]

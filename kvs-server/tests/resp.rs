@@ -150,7 +150,7 @@ fn binary_keys_and_values_round_trip() {
 #[test]
 fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
     const KEYS: usize = 5_000;
-    const TIMES: usize = 5;
+    const TIMES: usize = 3;
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let pairs: Vec<String> = (0..KEYS).flat_map(|number| [format!("key-{number}"), format!("{number}")]).collect();

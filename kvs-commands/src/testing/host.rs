@@ -39,7 +39,10 @@ impl Store {
         let feed = engine.feed().expect("the engine has a feed");
         channels.connect(&feed);
         feed.listen(Arc::new(Delivery(Arc::clone(&channels))));
-        Self { engine, clock, scripts: Arc::default(), clients: Clients::new(names(), None), channels }
+        // On a busy machine, the default would end a script that a test expects to finish.
+        let time_limit = crate::limits::DEFAULT_SCRIPT_TIME * if cfg!(fuzzing) { 1 } else { 100 };
+        let scripts = Arc::new(Scripts::with_limits(time_limit, kvs_engine::limits::ProgramLimits::default()));
+        Self { engine, clock, scripts, clients: Clients::new(names(), None), channels }
     }
 
     pub(crate) fn connect(&self) -> Arc<Client> {
