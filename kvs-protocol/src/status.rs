@@ -246,6 +246,9 @@ pub struct Peer {
     pub round_trip_seconds: f64,
     /// Its clock minus the clock of this machine.
     pub clock_offset_seconds: Option<f64>,
+    /// The time since its last response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_seconds: Option<f64>,
 }
 
 /// Another member that does not respond.

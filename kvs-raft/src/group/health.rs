@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_protocol::status::{self, Peer, Replication, Unreachable};
+use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::Serialize;
 
@@ -50,6 +51,7 @@ impl Health {
             level: contact.hello.level(),
             round_trip_seconds: contact.round_trip.as_secs_f64(),
             clock_offset_seconds: contact.clock_offset_ms.map(|offset_ms| offset_ms as f64 / 1e3),
+            silent_seconds: Some(contact.at.elapsed().as_secs_f64()),
         });
         Self {
             not_ready: not_ready(node),

@@ -8,7 +8,9 @@
 //!
 //! Invariants:
 //! * a close confirms nothing, because Celery closes in order after it has dropped a job;
-//! * input that arrived before a reply is no evidence for that reply.
+//! * input that arrived before a reply is no evidence for that reply;
+//! * while a member is missing, an open connection counts only after [`CONFIRM_AFTER_FAULT`]. The worker may hang on a
+//!   second connection to that member, and drop its job when that one fails.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,17 +23,20 @@ use kvs_protocol::ErrorCode;
 use tokio::net::TcpStream;
 
 use super::tcp_state::{has_closed, unacknowledged_bytes, unread_bytes};
-use crate::metrics::Metrics;
 use crate::responses::reply::Reply;
 use crate::shared::Shared;
 use crate::shared::redelivery::Redelivery;
 
 /// Sidekiq sends nothing while a job runs. With a longer time, each deployment would repeat more running jobs.
 const CONFIRM_AFTER: Duration = Duration::from_secs(1);
+/// This is longer than the timeouts of a member that is cut off, and shorter than the time after which a job returns.
+const CONFIRM_AFTER_FAULT: Duration = Duration::from_secs(12);
+/// The time in which a worker passes a job on, for which all members must have stayed.
+const HANDLING_TIME: Duration = Duration::from_millis(250);
 
 pub(super) struct Deliveries {
     redelivery: Arc<Redelivery>,
-    metrics: Arc<Metrics>,
+    shared: Arc<Shared>,
     /// The pending requests that take or pass on a job, by number.
     pending: VecDeque<(u64, Step)>,
     /// The jobs whose replies are being encoded, each with whether it came from a pop.
@@ -68,16 +73,20 @@ struct Delivery {
     reply_end: u64,
     /// Where the input ends that had arrived before the reply.
     input_end: u64,
-    /// When an open connection counts as evidence. The time begins again with each write of a part of the reply.
-    confirm_at: Instant,
+    /// When the latest part of the reply was written.
+    written_at: Instant,
+    /// When to check whether the open connection counts as evidence.
+    check_at: Instant,
+    /// Whether the last check has found a member missing. A request that hangs there may fail when the member is back.
+    has_met_fault: bool,
 }
 
 impl Deliveries {
     /// `None` without the setting `redeliver`.
-    pub(super) fn new(shared: &Shared) -> Option<Box<Self>> {
+    pub(super) fn new(shared: &Arc<Shared>) -> Option<Box<Self>> {
         Some(Box::new(Self {
             redelivery: Arc::clone(shared.redelivery.get()?),
-            metrics: Arc::clone(&shared.metrics),
+            shared: Arc::clone(shared),
             pending: VecDeque::new(),
             encoded: Vec::new(),
             popped: VecDeque::new(),
@@ -124,7 +133,7 @@ impl Deliveries {
         };
         match &step {
             Some(Step::Pop { command, .. }) if receipt.is_none() && command.has_popped_from_queue(reply) => {
-                self.metrics.holds.record_unheld();
+                self.shared.metrics.holds.record_unheld();
             }
             Some(Step::Push { .. }) if is_failed_transaction(reply) => self.polled.clear(),
             Some(Step::Push { input_bytes }) => self.confirm_polled(*input_bytes, 1),
@@ -141,17 +150,19 @@ impl Deliveries {
                 receipt,
                 reply_end: self.sent_bytes + output_bytes as u64,
                 input_end: self.received_bytes + socket.map_or(0, unread_bytes),
-                confirm_at: now + CONFIRM_AFTER,
+                written_at: now,
+                check_at: now + CONFIRM_AFTER,
+                has_met_fault: false,
             };
-            self.stay_until = Some(delivery.confirm_at);
+            self.stay_until = Some(delivery.check_at);
             if is_popped { &mut self.popped } else { &mut self.polled }.push_back(delivery);
         }
     }
 
     pub(super) fn record_sent(&mut self, bytes: usize, now: Instant) {
         for delivery in self.popped.iter_mut().rev().take_while(|delivery| delivery.reply_end > self.sent_bytes) {
-            delivery.confirm_at = now + CONFIRM_AFTER;
-            self.stay_until = Some(delivery.confirm_at);
+            (delivery.written_at, delivery.check_at) = (now, now + CONFIRM_AFTER);
+            self.stay_until = Some(delivery.check_at);
         }
         self.sent_bytes += bytes as u64;
     }
@@ -164,18 +175,33 @@ impl Deliveries {
 
     /// When to call [`check`](Self::check).
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.popped.front().map(|delivery| delivery.confirm_at).into_iter().chain(self.stay_until).min()
+        self.popped.front().map(|delivery| delivery.check_at).into_iter().chain(self.stay_until).min()
     }
 
     /// Confirms the popped jobs whose client has stayed long enough.
     pub(super) fn check(&mut self, socket: Option<&TcpStream>, now: Instant) {
         self.stay_until.take_if(|until| *until <= now);
-        let is_due = |delivery: &Delivery| delivery.confirm_at <= now;
-        if self.popped.front().is_some_and(is_due) && !socket.is_some_and(has_closed) {
-            self.confirm_popped(socket, is_due);
+        let is_due = |delivery: &Delivery| delivery.check_at <= now;
+        if !self.popped.front().is_some_and(is_due) {
+            return;
         }
-        if let Some(unacknowledged) = self.popped.front_mut().filter(|delivery| is_due(delivery)) {
-            unacknowledged.confirm_at = now + CONFIRM_AFTER;
+
+        let since_whole = self.shared.handler.server_info().time_since_whole();
+        let was_whole = |it: &Delivery| since_whole.is_some_and(|time| time + HANDLING_TIME <= now - it.written_at);
+        // A server that stops can't wait for the next probe of the others.
+        let is_draining = self.shared.connections.is_draining();
+        let is_last_check = is_draining && since_whole.is_some();
+        let has_stayed = |it: &Delivery| {
+            is_last_check || was_whole(it) && !it.has_met_fault || now - it.written_at >= CONFIRM_AFTER_FAULT
+        };
+        if !socket.is_some_and(has_closed) {
+            self.confirm_popped(socket, |delivery| is_due(delivery) && has_stayed(delivery));
+        }
+        for delivery in self.popped.iter_mut().take_while(|delivery| is_due(delivery)) {
+            (delivery.check_at, delivery.has_met_fault) = (now + CONFIRM_AFTER, !was_whole(delivery));
+            if !is_draining {
+                self.stay_until = Some(delivery.check_at);
+            }
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kvs_commands::Shards;
 use kvs_engine::Clock;
@@ -87,6 +87,16 @@ impl ServerInfo {
     /// Whether this server is a single server or the leader of its group.
     pub(crate) fn may_write(&self) -> bool {
         (self.replication)().is_none_or(|status| status.role == Role::Leader)
+    }
+
+    /// How long ago the group was last known to have a leader and all its voters; `None` if it lacks one now.
+    pub(crate) fn time_since_whole(&self) -> Option<Duration> {
+        let Some(status) = (self.replication)() else { return Some(Duration::ZERO) };
+        status.leader.as_ref()?;
+        status.voters().filter(|voter| voter.address != status.address).try_fold(Duration::ZERO, |longest, voter| {
+            let peer = status.peers.iter().find(|peer| peer.address == voter.address)?;
+            Some(longest.max(Duration::from_secs_f64(peer.silent_seconds?)))
+        })
     }
 
     /// Whether this member has been without a leader for some seconds, or is no longer in its group.

@@ -3,6 +3,7 @@
 
 use std::net::{Shutdown, SocketAddr};
 use std::process::Command;
+use std::time::Duration;
 
 use kvs_testing::resp::Reply::{self, Array, Nil, Number};
 use kvs_testing::resp::{Client, bulk, is_error, ok};
@@ -166,6 +167,25 @@ fn a_new_leader_returns_the_jobs_of_a_killed_one() {
         let status = || serde_json::from_str::<Value>(&members.admin(member, "/status").1).unwrap_or_default();
         poll("the status has the job", || (status()["redeliver"][0] == expected).then_some(()));
     }
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn a_worker_that_may_hang_on_a_missing_member_gets_more_time_to_fail() {
+    let members = store_of(MEMBERS, FLAGS);
+    members.start_all();
+    let [leader, missing, _] = members.by_role();
+    let [mut client, mut failing, mut working] = [(); 3].map(|()| Client::connect(members.addrs[leader]));
+    client.run("LPUSH queue:a dropped running");
+
+    members.while_frozen(missing, || {
+        failing.run("BRPOP queue:a 0");
+        working.run("BRPOP queue:a 0");
+        std::thread::sleep(Duration::from_secs(3));
+        failing.disconnect();
+        wait_for(&mut client, "HLEN {queue:a}:held", &Number(0));
+    });
+    assert_eq!(client.run("LRANGE queue:a 0 -1"), list(&["dropped"]));
 }
 
 #[test]
