@@ -396,7 +396,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: Jobs of {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} have returned three times without reaching a worker that survives. They wait until you move or delete them.
+      description: Jobs of {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} have returned three times without a confirmation, or their queue has another type. They wait until you move or delete them.
       runbook_url: docs/runbooks.md#kvsjobsabandoned
       summary: Jobs no longer return to their queue.
   - alert: KvsArchiveLate

@@ -646,7 +646,7 @@ pub const ALERTS: &[Alert] = &[
         expression: "max by (%store, db, key) (kvs_queue_abandoned_jobs) > 0",
         wait: "1m",
         summary: "Jobs no longer return to their queue.",
-        description: "Jobs of {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} have returned three times without reaching a worker that survives. They wait until you move or delete them.",
+        description: "Jobs of {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} have returned three times without a confirmation, or their queue has another type. They wait until you move or delete them.",
         with: &[],
     },
     Alert {

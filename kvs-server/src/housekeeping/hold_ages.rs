@@ -1,4 +1,4 @@
-//! `HoldAges` decides which held jobs return, and which have returned too often. It lives in the memory of the leader.
+//! `HoldAges` decides which held jobs return, and which have returned too often. It lives only in memory.
 //!
 //! Invariant: time counts in *passes* over the holds, of which there is at most one a second. So no clock matters, and
 //! a server that was frozen or without a majority leaves its clients time for their confirmations.
@@ -9,6 +9,8 @@ use kvs_commands::holds::{Queue, Receipt};
 
 /// A job returns after this many passes. A confirmation may have to wait for an election.
 const PASSES_UNTIL_RETURN: u64 = 15;
+/// A follower returns a job only if its leader does not, as when the leader lacks the setting.
+const PASSES_ON_FOLLOWER: u64 = 2 * PASSES_UNTIL_RETURN;
 /// After this many returns, the job itself probably ends its workers.
 pub(super) const MAX_RETURNS: u32 = 3;
 /// The returns of a job are forgotten about a day after its last one.
@@ -19,6 +21,7 @@ const MAX_COUNTED_JOBS: usize = 20_000;
 #[derive(Default)]
 pub(super) struct HoldAges {
     pass: u64,
+    follows: bool,
     /// The first pass that has listed each hold.
     first_listed: BTreeMap<Receipt, u64>,
     /// By queue and digest.
@@ -49,7 +52,8 @@ impl HoldAges {
         self.first_listed = receipts.map(with_first_pass).collect();
         self.forget_old_returns();
 
-        let due = self.first_listed.iter().rev().filter(|(_, first)| self.pass - **first >= PASSES_UNTIL_RETURN);
+        let passes = if self.follows { PASSES_ON_FOLLOWER } else { PASSES_UNTIL_RETURN };
+        let due = self.first_listed.iter().rev().filter(|(_, first)| self.pass - **first >= passes);
         let describe = |(receipt, _): (&Receipt, _)| Due {
             receipt: receipt.clone(),
             has_returned_too_often: self.returns.get(&job_of(receipt)).is_some_and(|it| it.count >= MAX_RETURNS),
@@ -63,6 +67,13 @@ impl HoldAges {
         // A job that was already held at the last return is another job with the same content.
         if self.first_listed.get(receipt).is_some_and(|first| *first > returns.last_pass) {
             *returns = Returns { count: returns.count + 1, last_pass: self.pass };
+        }
+    }
+
+    /// Records the role of this server. After an election, confirmations may still be on their way.
+    pub(super) fn set_follows(&mut self, follows: bool) {
+        if std::mem::replace(&mut self.follows, follows) != follows {
+            self.restart();
         }
     }
 
@@ -125,10 +136,11 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_leads_again_waits_the_whole_time() {
+    fn a_follower_waits_twice_as_long_and_a_new_leader_begins_again() {
         let mut ages = HoldAges::default();
-        ages.pass([hold(0, "job")].into_iter());
-        ages.restart();
+        ages.set_follows(true);
+        assert_eq!((0..100).position(|_| !ages.pass([hold(0, "job")].into_iter()).is_empty()), Some(30));
+        ages.set_follows(false);
         assert_eq!(leave_unconfirmed(&mut ages, &[hold(0, "job")]), [false]);
     }
 }

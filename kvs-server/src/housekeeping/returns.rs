@@ -1,5 +1,5 @@
-//! Lists the holds of jobs once a second, for the metrics and for `/status`. On a single server and on a leader, also
-//! returns the jobs that no worker has confirmed in time.
+//! Lists the holds of jobs once a second, for the metrics and for `/status`, and returns the jobs that no worker has
+//! confirmed in time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,11 +8,15 @@ use futures::future::join_all;
 use kvs_commands::holds::{Fate, Holds, Page};
 use kvs_commands::{Batch, Failure};
 use kvs_engine::LogThrottle;
+use kvs_protocol::ErrorCode;
 
 use super::hold_ages::{Due, HoldAges, MAX_RETURNS};
 use crate::shared::Shared;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Up to this many unused queues stay in the index. That saves two writes for each job of a quiet queue, and an import
+/// may bring the index before the holds.
+const MAX_UNUSED_QUEUES: usize = 256;
 /// This many changes are submitted together, so that they share a commit.
 const CHANGES_AT_ONCE: usize = 64;
 
@@ -42,23 +46,22 @@ impl Sweeper<'_> {
         let (mut queues, mut is_complete) = (Vec::new(), true);
         for database in databases {
             if let Err(failure) = self.list(*database, &mut queues).await {
-                self.report(&failure);
+                self.report(*database, "cannot read the hash kvs:redeliver, so no held job returns", &failure);
                 is_complete = false;
             }
         }
         if is_complete {
             self.shared.metrics.holds.set(&queues, server.may_write());
         }
-        if !server.may_write() {
-            return self.ages.restart();
-        }
 
+        self.ages.set_follows(!server.may_write());
         let due = self.ages.pass(queues.iter().flat_map(Holds::receipts));
         for of_queue in due.chunk_by(|one, next| one.receipt.queue == next.receipt.queue) {
             self.return_jobs(of_queue).await;
         }
         queues.retain(Holds::is_unused);
-        for unused in queues.chunks(CHANGES_AT_ONCE) {
+        let surplus = queues.get(MAX_UNUSED_QUEUES..).filter(|_| server.may_write()).unwrap_or_default();
+        for unused in surplus.chunks(CHANGES_AT_ONCE) {
             // After a failure, the next pass finds the queue again.
             join_all(unused.iter().map(|it| self.shared.run_own(|scripts| Batch::unlist_queue(&it.queue, scripts))))
                 .await;
@@ -79,7 +82,9 @@ impl Sweeper<'_> {
 
     /// Returns the due jobs of one queue, one after the other, which keeps their order.
     async fn return_jobs(&mut self, due: &[Due]) {
-        let (mut returned, mut abandoned) = (0, 0);
+        let queue = &due[0].receipt.queue;
+        let (database, key, aside) = (queue.database, queue.name.escape_ascii(), queue.abandoned());
+        let (mut returned, mut abandoned, mut has_other_type) = (0, 0, false);
         for Due { receipt, has_returned_too_often } in due {
             let ran =
                 self.shared.run_own(|scripts| Batch::return_hold(receipt, *has_returned_too_often, scripts)).await;
@@ -89,32 +94,35 @@ impl Sweeper<'_> {
                     self.ages.record_return(receipt);
                     returned += 1;
                 }
-                Ok(Fate::Abandoned) => abandoned += 1,
-                Err(failure) if self.shared.handler.server_info().may_write() => self.report(&failure),
-                Err(_) => break,
+                Ok(Fate::Abandoned) => {
+                    abandoned += 1;
+                    has_other_type |= !has_returned_too_often;
+                }
+                Err(failure) if matches!(failure.code, ErrorCode::NoLeader | ErrorCode::OutcomeUnknown) => break,
+                Err(failure) => {
+                    let message = format!("cannot move a held job to {key} or to {}", aside.escape_ascii());
+                    self.report(database, &message, &failure);
+                }
             }
         }
 
-        let queue = &due[0].receipt.queue;
-        let (database, key) = (queue.database, queue.name.escape_ascii());
         if returned > 0 {
             tracing::info!(database, jobs = returned, "returned jobs to {key}, because no worker has confirmed them");
         }
         if abandoned > 0 {
-            tracing::warn!(
-                database,
-                jobs = abandoned,
-                "moved jobs to {}, because they have returned {MAX_RETURNS} times, or {key} has another type",
-                queue.abandoned().escape_ascii()
-            );
+            let cause = match has_other_type {
+                true => format!("{key} has another type now"),
+                false => format!("they have returned {MAX_RETURNS} times"),
+            };
+            tracing::warn!(database, jobs = abandoned, "moved jobs to {}, because {cause}", aside.escape_ascii());
         }
     }
 
-    fn report(&self, failure: &Failure) {
+    fn report(&self, database: u8, message: &str, failure: &Failure) {
         if self.shared.handler.server_info().may_write()
             && let Some(times) = self.failures.count()
         {
-            tracing::warn!(times, error = failure.text, "cannot return the held jobs of kvs:redeliver; will retry");
+            tracing::warn!(times, database, error = failure.text, "{message}; will retry");
         }
     }
 }

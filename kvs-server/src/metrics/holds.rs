@@ -7,6 +7,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use kvs_commands::holds::Holds;
+use kvs_engine::LogThrottle;
 use kvs_protocol::status::{HeldJobs, Redelivered};
 
 use super::catalogue::{QUEUE_ABANDONED, QUEUE_HELD, QUEUE_RETURNED, QUEUE_UNHELD};
@@ -29,6 +30,7 @@ pub(crate) struct HoldMetrics {
     /// The lock is never held during I/O.
     latest: Mutex<Option<Count>>,
     unheld: AtomicU64,
+    unheld_warnings: LogThrottle,
 }
 
 impl HoldMetrics {
@@ -53,6 +55,13 @@ impl HoldMetrics {
     /// Counts a job that a worker has got without a hold.
     pub(crate) fn record_unheld(&self) {
         self.unheld.fetch_add(1, Ordering::Relaxed);
+        if let Some(jobs) = self.unheld_warnings.count() {
+            tracing::warn!(
+                jobs,
+                "jobs were popped without a hold, so a fault can lose them: the volume is full, the leader is too old, \
+                 or {{KEY}}:held or kvs:redeliver is not a hash"
+            );
+        }
     }
 
     fn latest(&self) -> Option<Count> {

@@ -249,6 +249,21 @@ fn a_blocking_pop_takes_nothing_for_a_client_that_has_closed_its_side() {
 }
 
 #[test]
+fn a_short_index_keeps_its_queues_for_holds_that_an_import_brings_later() {
+    let here = tempfile::tempdir().unwrap();
+    let server = Process::start(here.path(), FLAGS);
+    let mut client = Client::connect(server.addr);
+    let fields: Vec<_> = (0..300).map(|queue| format!("queue:{queue} 0")).collect();
+    client.run(&format!("HSET kvs:redeliver {}", fields.join(" ")));
+    wait_for(&mut client, "HLEN kvs:redeliver", &Number(256));
+
+    let Reply::Bulk(queue) = client.run("HRANDFIELD kvs:redeliver") else { panic!("the index is empty") };
+    client.run(&format!("HSET {{{}}}:held 1:1:1:right job", queue.escape_ascii()));
+    let held = r#"held_jobs{db="0",key="queue:*"} 1"#.to_owned();
+    poll("the hold is found", || queue_series(&server).contains(&held).then_some(()));
+}
+
+#[test]
 fn malformed_names_and_shards_are_refused() {
     let here = tempfile::tempdir().unwrap();
     let cases: [(&[&str], _); 5] = [
