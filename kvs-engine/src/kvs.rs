@@ -9,6 +9,7 @@
 //! | [`mutate`] | locks the key's shard, appends a record and points the index at it |
 //! | [`update`] | runs programs, and operations that depend on the current values, under [`key_locks`] |
 //! | [`expiry`] | removes expired keys |
+//! | [`scrub`] | verifies all segments in the background |
 //! | [`compaction`] | rewrites the segments with the most reclaimable space |
 //! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
 //! | [`backup`], [`verify`] | copy and check the files of a store |
@@ -43,6 +44,7 @@ mod replay;
 mod response;
 mod sample;
 mod scan;
+mod scrub;
 mod sets;
 mod show;
 mod store;

@@ -85,6 +85,9 @@ pub struct Options {
     /// Whether busy collections log patches instead of whole pages, which needs format 9; by default they do.
     #[doc(hidden)]
     pub journals: Option<bool>,
+    /// How often a thread of the engine `kvs` verifies all segments; by default never.
+    #[doc(hidden)]
+    pub scrub_interval: Option<Duration>,
 }
 
 /// See [`Options::remove_expired`].
@@ -111,6 +114,7 @@ impl Default for Options {
             cache: None,
             node_cache_bytes: None,
             journals: None,
+            scrub_interval: None,
         }
     }
 }

@@ -6,6 +6,7 @@
 //! * the creation, renaming or removal of a file is durable only after [`Storage::sync_folder`] returned;
 //! * a failed call may have done part of its work.
 
+pub(crate) mod direct;
 pub(crate) mod directory;
 mod memory;
 mod names;

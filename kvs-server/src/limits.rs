@@ -192,6 +192,9 @@ pub const FATAL_DRAIN_DEADLINE: Duration = Duration::from_millis(300);
 /// How often the server checks whether the engine has failed, in case no request reports the failure.
 pub const FATAL_CHECK: Duration = Duration::from_millis(200);
 
+/// How often the engine `kvs` verifies all its data. A second member is unlikely to be damaged within this time.
+pub(crate) const SCRUB_INTERVAL: Duration = Duration::from_hours(24);
+
 /// Maximum time for a client to authenticate, if authentication is required.
 pub const AUTH_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum request size for a client that has not authenticated yet, in bytes. This is enough to send a token of the

@@ -326,6 +326,7 @@ impl Settings {
             self.compaction_threshold_bytes.unwrap_or(options.compaction_threshold_bytes);
         options.sled_cache_bytes = self.sled_cache_bytes.unwrap_or(options.sled_cache_bytes);
         options.journals = self.journals;
+        options.scrub_interval = Some(crate::limits::SCRUB_INTERVAL);
         options.node_cache_bytes = Some(programs::node_cache_bytes(programs::memory_limit()));
         options.cache = self.cache.as_ref().and_then(|config| cache::cache_of(config, programs::memory_limit()).ok());
         options

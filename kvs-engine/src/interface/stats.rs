@@ -28,7 +28,7 @@ pub struct Stats {
     pub disk_bytes: u64,
     /// Number of log files.
     pub segments: u64,
-    /// Number of log files that a compaction has found damaged or unreadable since the store was opened. These files
+    /// Number of log files that were found damaged or unreadable since the store was opened. These files
     /// are not rewritten until a later compaction can read them completely, or the store is repaired.
     pub damaged_segments: u64,
     /// Memory of the index, in bytes.
@@ -69,6 +69,10 @@ pub struct Stats {
     #[doc(hidden)]
     #[serde(skip)]
     pub collection_bytes: Option<(u64, u64)>,
+    /// When the last complete pass of the scrub ended, in milliseconds since 1970; `None` before the first one.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scrubbed_at_ms: Option<u64>,
 }
 
 /// The limit that makes a store evict its cache.

@@ -22,6 +22,7 @@ use super::queue::RoundQueue;
 use super::read::Reader;
 use super::record::Write;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
+use super::scrub::Scrubber;
 use super::update::Updater;
 use super::usage::Usage;
 use crate::error::{Error, Result};
@@ -56,6 +57,7 @@ pub(super) struct Core {
     pub(super) queue: RoundQueue,
     pub(super) remover: ExpiryRemover,
     pub(super) compactor: Compactor,
+    pub(super) scrubber: Scrubber,
     pub(super) background: Arc<Background>,
     /// Locks the directory against other processes until the store is closed and all copies of the lock are dropped.
     lock: Mutex<Option<DirectoryLock>>,
@@ -130,6 +132,7 @@ impl Core {
             sealed_at: Mutex::new(None),
         };
         Self {
+            scrubber: Scrubber::new(reader.clone(), Arc::clone(&background)),
             reader,
             cold: ColdRecords::new(),
             writer,
@@ -241,6 +244,14 @@ impl Core {
         });
     }
 
+    /// The loop of the scrub's thread.
+    pub(super) fn run_scrub(&self) {
+        if let Some(interval) = self.compactor.options.scrub_interval {
+            // The only error says that the store closes.
+            let _ = self.scrubber.run(interval);
+        }
+    }
+
     pub(super) fn stats(&self) -> Stats {
         let Compactor { log, usage, checkpointer, options, counters, .. } = &self.compactor;
         // Read the counters first, so that the sizes include the effect of every counted compaction and checkpoint.
@@ -268,6 +279,7 @@ impl Core {
             append_stall_us: log.commit.stall_us(),
             checkpoints,
             collection_bytes: Some(self.updater.nodes.node_and_journal_bytes()),
+            scrubbed_at_ms: self.scrubber.last_end_ms(),
             ..counters
         }
     }

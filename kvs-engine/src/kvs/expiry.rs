@@ -25,7 +25,7 @@ use crate::execution::round::Work;
 use crate::interface::completion::Completion;
 use crate::interface::operation::{Operation, Outcome};
 use crate::log::format::group;
-use crate::log::lines::{Found, Lines};
+use crate::log::lines::Lines;
 use crate::log::segments::segment::Segment;
 use crate::options::{RemoveExpired, ReplicateTrim};
 use crate::system::sync::Arc;
@@ -80,7 +80,11 @@ impl ExpiryRemover {
                 break;
             }
             let next = self.remove_expired_of(&segment, now).unwrap_or_else(|error| {
-                // Log only at debug level: reporting a damaged segment is left to compactions.
+                // A removal may also meet damage in another segment, or on the leader.
+                if matches!(&error, Error::Corruption { file, .. } if *file == segment.path(&*self.reader.log.storage))
+                {
+                    segment.report_damage(&error);
+                }
                 tracing::debug!(segment = segment.id, %error, "could not remove expired keys");
                 let is_damaged = matches!(error, Error::Corruption { .. } | Error::Io { .. });
                 now.saturating_add(if is_damaged { RETRY_DAMAGED_MS } else { RETRY_MS })
@@ -204,22 +208,19 @@ impl ExpiryRemover {
         segment: &Segment,
         mut visit: impl FnMut(Part<'_>, u64, u64) -> Result<()>,
     ) -> Result<u64> {
-        let end = segment.written.load(Ordering::Acquire);
-        let mut lines = Lines::all(&self.reader.log, segment);
-        while lines.position().offset < end {
+        Lines::all(&self.reader.log, segment).walk(|offset, line| {
             self.background.check_open()?;
-            let Found { offset, line, .. } = lines.next()?;
             let corrupt = |reason| segment.corruption(self.reader.log.storage.as_ref(), offset, line.sequence, reason);
             if group::announced(line.payload).is_some() {
-                continue;
+                return Ok(());
             }
             for part in record::parts(line.payload).map_err(|error| corrupt(error.to_string()))?.0 {
                 if part.sets() {
                     visit(part, offset, line.sequence)?;
                 }
             }
-        }
-        Ok(end)
+            Ok(())
+        })
     }
 
     /// Calls `begin`, which must begin a batch of removals, and waits for that batch.

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use super::backup::create::{self, Transfer};
 use super::backup::{Backup, GROUP_KEYS, Outgoing};
@@ -176,7 +177,11 @@ impl KvStore {
                 ("kvs-compact", Core::run_background),
             ],
         };
-        Ok(Self { handle: Arc::new(Handle::start(core, jobs)?) })
+        let mut jobs = jobs.to_vec();
+        if access == Access::Write && core.compactor.options.scrub_interval.is_some() {
+            jobs.push(("kvs-scrub", Core::run_scrub));
+        }
+        Ok(Self { handle: Arc::new(Handle::start(core, &jobs)?) })
     }
 
     /// The components of the store.
@@ -383,6 +388,14 @@ impl KvStore {
             collections::check_open(self.core(), &mut report)?;
         }
         Ok(report)
+    }
+
+    /// Whether a complete pass of the [scrub](Options::scrub_interval) began at `since` or later. If not, requests such a
+    /// pass, and does not wait for it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scrub_since(&self, since: Instant) -> bool {
+        self.core().scrubber.scrub_since(since)
     }
 
     /// Makes a backup of this store in a directory, which must be empty or missing, while the store serves requests.

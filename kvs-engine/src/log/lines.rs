@@ -10,6 +10,7 @@ use super::commit::Waiter;
 use super::format::frame::{self, Defect, Line, PREFIX_BYTES};
 use super::segments::segment::Segment;
 use crate::error::{Error, Result};
+use crate::storage::direct::{DIRECT_READ_BYTES, DirectFile};
 use crate::storage::read_exact_at;
 use crate::system::sync::atomic::Ordering;
 
@@ -39,6 +40,7 @@ pub(crate) struct Lines<'a, W> {
     next: u64,
     /// The size of the next read.
     read_bytes: usize,
+    direct: Option<DirectFile<'a>>,
 }
 
 /// One verified line.
@@ -53,7 +55,7 @@ impl<'a, W: Waiter> Lines<'a, W> {
     /// Iterates over the lines that begin at or after `start`.
     pub(crate) fn new(log: &'a Log<W>, segment: &'a Segment, start: Position) -> Self {
         let Position { sequence: next, offset: base } = start;
-        Self { log, segment, buffer: Vec::new(), base, position: 0, next, read_bytes: FIRST_READ_BYTES }
+        Self { log, segment, buffer: Vec::new(), base, position: 0, next, read_bytes: FIRST_READ_BYTES, direct: None }
     }
 
     /// Iterates over all lines after the header.
@@ -61,6 +63,26 @@ impl<'a, W: Waiter> Lines<'a, W> {
         let consecutive = segment.sealed.get().filter(|sealed| sealed.compacted_at.is_none());
         let start = Position { sequence: consecutive.map_or(0, |sealed| sealed.first), offset: segment.header_bytes };
         Self { read_bytes: READ_BYTES, ..Self::new(log, segment, start) }
+    }
+
+    /// Reads the segment through `file`, past the page cache.
+    pub(crate) fn through(self, file: DirectFile<'a>) -> Self {
+        Self { read_bytes: DIRECT_READ_BYTES, direct: Some(file), ..self }
+    }
+
+    /// Passes each line that is in the file by now to `visit`, with its offset. Returns the end of these lines.
+    ///
+    /// # Errors
+    /// As [`next`](Self::next), and the errors of `visit`.
+    pub(crate) fn walk(mut self, mut visit: impl FnMut(u64, Line<'_>) -> Result<()>) -> Result<u64> {
+        let segment = self.segment;
+        let end = segment.written.load(Ordering::Acquire);
+        while self.position().offset < end {
+            let Found { offset, line, .. } = self.next()?;
+            visit(offset, line)?;
+        }
+        segment.was_walked.store(true, Ordering::Relaxed);
+        Ok(end)
     }
 
     /// The sequence and offset of the next line.
@@ -108,7 +130,7 @@ impl<'a, W: Waiter> Lines<'a, W> {
             return Ok(false);
         }
         let wanted = self.read_bytes.max(needed - have);
-        self.read_bytes = READ_BYTES;
+        self.read_bytes = if self.direct.is_some() { DIRECT_READ_BYTES } else { READ_BYTES };
         let offset = self.base + have as u64;
         loop {
             let written = self.segment.written.load(Ordering::Acquire);
@@ -116,7 +138,10 @@ impl<'a, W: Waiter> Lines<'a, W> {
                 // The line's length field is not verified yet, so never read beyond the end of the file.
                 let count = usize::try_from(written - offset).unwrap_or(usize::MAX).min(wanted);
                 self.buffer.resize(have + count, 0);
-                let read = read_exact_at(self.segment.file.as_ref(), &mut self.buffer[have..], offset);
+                let read = match &mut self.direct {
+                    Some(file) => file.read_exact_at(&mut self.buffer[have..], offset),
+                    None => read_exact_at(self.segment.file.as_ref(), &mut self.buffer[have..], offset),
+                };
                 read.map_err(|error| self.segment.read_failed(self.log.storage.as_ref(), offset, error))?;
                 return Ok(true);
             }

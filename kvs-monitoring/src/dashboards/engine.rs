@@ -219,4 +219,13 @@ const PANELS: &[Panel] = &[
         ],
         "Did the disk fail, or is it full?",
     ),
+    lines(
+        "Time since the last scrub",
+        Seconds,
+        &[(
+            "time() - max by (namespace, pod) (kvs_engine_last_scrub_timestamp_seconds{S} > 0)",
+            "{{namespace}}/{{pod}}",
+        )],
+        "When was all data last checked for damage?",
+    ),
 ];

@@ -399,12 +399,12 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsCorruption",
         severity: Page,
         by: Server,
-        // A compaction can find damage in records that no client has read yet.
+        // The scrub and compactions find damage in records that no client has read yet.
         expression: "sum by (%server) (increase(kvs_request_errors_total{code=\"corruption\"}[@15m])) > 0 or max by \
                      (%server) (kvs_engine_damaged_segments) > 0",
         wait: "0m",
         summary: "An acknowledged record is damaged on disk.",
-        description: "{target} found a record with a wrong checksum, or a log file that compaction can't read.",
+        description: "{target} found a record with a wrong checksum, or a log file that can't be read.",
         with: &["KvsErrorBudgetBurn", "KvsErrorBudgetSlowBurn", "KvsCompactionFailing"],
     },
     Alert {

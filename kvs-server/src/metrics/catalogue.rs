@@ -198,8 +198,11 @@ catalogue! {
         "Free space of the file system that holds the data.", "How long until the volume is full?");
     ENGINE_SEGMENTS = gauge("kvs_engine_segments", Count, &[], "Files of the log.", "How many files does the log have?");
     ENGINE_DAMAGED_SEGMENTS = gauge("kvs_engine_damaged_segments", Count, &[],
-        "Log files that a compaction found damaged or unreadable since the store was opened.",
+        "Log files that the scrub or a compaction found damaged or unreadable since the store was opened.",
         "Is data damaged that no client has read yet?");
+    ENGINE_LAST_SCRUB_TIME = gauge("kvs_engine_last_scrub_timestamp_seconds", Timestamp, &[],
+        "Time when the scrub last completed a pass over all data, in seconds since 1970; 0 until the first pass after the start ends.",
+        "When was all data last checked for damage?");
     ENGINE_MISSING_FILES = gauge("kvs_engine_missing_files", Count, &[],
         "Open data files that another program removed, replaced or truncated, and without which the next start fails. A moved or removed data directory counts as one file.",
         "Will the next start fail?");

@@ -90,6 +90,7 @@ impl Figures {
         to.values(&catalogue::ENGINE_LOG_BYTES, &[("live", stats.live_bytes), ("dead", stats.dead_bytes)]);
         to.value(&catalogue::ENGINE_SEGMENTS, stats.segments);
         to.value(&catalogue::ENGINE_DAMAGED_SEGMENTS, stats.damaged_segments);
+        to.value(&catalogue::ENGINE_LAST_SCRUB_TIME, stats.scrubbed_at_ms.unwrap_or(0) / 1_000);
         to.value(&catalogue::ENGINE_INDEX_BYTES, stats.index_bytes);
         let (nodes, journals) = stats.collection_bytes.unwrap_or_default();
         to.values(&catalogue::ENGINE_COLLECTION_BYTES, &[("nodes", nodes), ("journals", journals)]);

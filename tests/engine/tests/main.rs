@@ -31,6 +31,7 @@ mod plain_sets;
 mod races;
 mod repair;
 mod rounds;
+mod scrub;
 mod support;
 mod sync_policies;
 mod verify;

@@ -47,9 +47,11 @@ pub(crate) struct Segment {
     /// A lower bound for the expiry times of the segment's keys, in milliseconds since 1970; `u64::MAX` if no key
     /// expires.
     pub(crate) first_expiry: AtomicU64,
-    /// When a compaction last found the segment damaged or unreadable. Such a segment is left unchanged, so that it can
+    /// When the segment was last found damaged or unreadable. Such a segment is left unchanged, so that it can
     /// be verified and repaired. The lock is never held across I/O or with another lock.
     pub(crate) damaged_at: Mutex<Option<Instant>>,
+    /// Whether a walk has verified its lines since the log was opened.
+    pub(crate) was_walked: AtomicBool,
     /// Whether the file is private: this process created it, and no backup has linked it.
     own: AtomicBool,
     /// Whether another program has truncated the file.
@@ -201,6 +203,7 @@ impl Segment {
             kept_bytes: AtomicU64::new(0),
             first_expiry: AtomicU64::new(u64::MAX),
             damaged_at: Mutex::new(None),
+            was_walked: AtomicBool::new(false),
             own: AtomicBool::new(false),
             truncated: AtomicBool::new(false),
             slot: AtomicU32::new(0),
@@ -288,17 +291,25 @@ impl Segment {
         self.record_bytes().saturating_sub(self.estimated_output_bytes())
     }
 
-    /// Records that a compaction found the segment damaged or unreadable.
+    /// Records that the segment is damaged or unreadable.
     pub(crate) fn note_damage(&self) {
         *self.damaged_at.locked() = Some(Instant::now());
     }
 
-    /// Whether a compaction found the segment damaged or unreadable.
+    /// Records and logs the first damage of the segment.
+    pub(crate) fn report_damage(&self, error: &Error) {
+        if !self.is_damaged() {
+            tracing::error!(%error, "a data file is damaged");
+            self.note_damage();
+        }
+    }
+
+    /// Whether the segment was found damaged or unreadable.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damaged_since().is_some()
     }
 
-    /// Time since a compaction last found the segment damaged or unreadable; `None` if that never happened.
+    /// Time since the segment was last found damaged or unreadable; `None` if that never happened.
     pub(crate) fn damaged_since(&self) -> Option<Duration> {
         self.damaged_at.locked().map(|at| at.elapsed())
     }
