@@ -374,6 +374,14 @@ KvsCorruption:
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
   series:
     'kvs_engine_damaged_segments{S}': 0x3 1x60
+KvsMembersDamaged:
+- at: 10m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_replication_damaged_members{S}': 0x5 2x60
+- at: 10m
+  series:
+    'kvs_replication_damaged_members{S}': 0x5 1x60
 KvsInternalErrors:
 - at: 10m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}

@@ -102,7 +102,8 @@ impl Member {
             .map_err(|error| Error::io(format!("listening on {} for the other members", own.address), error))?;
         RealStorage::create(directory).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
 
-        let (local, damage) = read_metadata(directory).map_err(failed("opening", &raft))?;
+        let (local, damage) =
+            read_metadata(directory, own.members == [own.address.as_str()]).map_err(failed("opening", &raft))?;
         let inspection = Inspection { data: directory, own: &own, network: &network, local: &local };
         let kept = match damage {
             Some(damage) => inspection.discard_without_metadata(&damage, options).await.map(|()| None)?,
@@ -117,8 +118,12 @@ impl Member {
 }
 
 /// Reads `member.json`. If it is damaged, returns the state of a new member, and the damage.
-fn read_metadata(data: &Path) -> io::Result<(Arc<LocalState>, Option<io::Error>)> {
-    let state = |metadata| Arc::new(LocalState::new(data.join(DIRECTORY), metadata));
+fn read_metadata(data: &Path, is_alone: bool) -> io::Result<(Arc<LocalState>, Option<io::Error>)> {
+    let state = |metadata| {
+        let mut local = LocalState::new(data.join(DIRECTORY), metadata);
+        local.is_alone = is_alone;
+        Arc::new(local)
+    };
     match Metadata::read(&data.join(DIRECTORY)) {
         Ok(metadata) => Ok((state(metadata), None)),
         Err(error) if error.kind() != io::ErrorKind::InvalidData => Err(error),
@@ -148,6 +153,7 @@ async fn open_files(
     let open_log = || FramedLog::open(&log_directory, log_options(options));
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
+        local.damaged.set(false).map_err(failed("writing into", &raft))?;
         // The store may contain the Raft state of a former group, for example after a restore. Remove that state.
         source::record_parent(&store).map_err(failed("writing into", &raft))?;
         store.get().leave_group()?;

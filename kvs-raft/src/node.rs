@@ -24,10 +24,10 @@ use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::requests::frontend::Frontend;
 use crate::requests::outbox::Outbox;
-use crate::storage::founding_mark::FoundingMark;
 use crate::storage::leadership::MAX_LAG_ENTRIES;
-use crate::storage::local_state::LocalState;
+use crate::storage::local_state::{DIRECTORY, LocalState};
 use crate::storage::log::RaftLog;
+use crate::storage::mark::Mark;
 use crate::storage::state::State;
 use crate::storage::types::{Types, Vote};
 use crate::subscribers::SubscriberCounts;
@@ -58,7 +58,10 @@ pub(crate) struct Node {
     rounds_time: Mutex<(Duration, Option<Instant>)>,
     /// Why this member can't found, join or change its group.
     pub(crate) problem: Mutex<Option<String>>,
-    pub(crate) founding: FoundingMark,
+    /// Set from the founding of a group whose data has not served clients, until other members vote.
+    pub(crate) founding: Mark,
+    /// See [`Hello::scrubbed_for`].
+    pub(crate) scrubbed_for: Mutex<Vec<u64>>,
 }
 
 /// The leader of the group: this member (`Local`), another member (`Remote`), or no usable leader.
@@ -84,7 +87,7 @@ impl Node {
     ) -> io::Result<Arc<Self>> {
         let config = Arc::new(own.timing.config().validate().map_err(io::Error::other)?);
         let Frontend { store, log, leadership, .. } = &*frontend;
-        let founding = FoundingMark::read(&store.data)?;
+        let founding = Mark::read(&store.data.join(DIRECTORY), "FOUNDING");
         let state = State::open(Arc::clone(store), Arc::clone(leadership))?;
         let log = RaftLog::new(log.clone(), Arc::clone(&store.local), Arc::clone(leadership));
         // If the vote named a winner, openraft would refuse all elections for one lease after the start. That protects
@@ -111,6 +114,7 @@ impl Node {
             rounds_time: Mutex::default(),
             problem: Mutex::default(),
             founding,
+            scrubbed_for: Mutex::default(),
         }))
     }
 
@@ -205,6 +209,8 @@ impl Node {
             has_data: store.get().stats().keys > 0 || self.local().metadata().former_group.is_some(),
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
+            is_damaged: self.local().damaged.is_set(),
+            scrubbed_for: self.scrubbed_for.locked().clone(),
             voters,
             learners,
             level: Some(LEVEL),

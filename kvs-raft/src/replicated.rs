@@ -29,6 +29,7 @@ use crate::base::platform::Listener;
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
 use crate::execution::remote_scan;
 use crate::execution::round::check_levels;
+use crate::group::damage;
 use crate::group::health::{Health, not_ready};
 use crate::group::status::Status;
 use crate::member::{Group, Member};
@@ -306,7 +307,7 @@ impl ReplicatedStore {
     /// Reads the store of this member.
     fn read<T>(&self, read: impl FnOnce(&KvStore) -> Result<T>) -> Result<T> {
         let store = &self.shared.frontend.store;
-        store.local.fail_on_corruption(read(&store.get()))
+        store.local.check_read(read(&store.get()))
     }
 }
 
@@ -491,6 +492,7 @@ impl KvsEngine for ReplicatedStore {
             disk_bytes: stats.disk_bytes + log.disk_bytes,
             syncs: log.syncs,
             read_only: self.shared.frontend.check_space() == Err(Error::NoSpace),
+            damaged_members: Some(damage::count(&self.shared.node)),
             ..stats
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::base::platform::Listener;
 use crate::base::tasks::Task;
 use crate::execution::{confirm, dispatch};
-use crate::group::{election, hand_over, health, log_compaction, membership, subscribers};
+use crate::group::{damage, election, hand_over, health, log_compaction, membership, subscribers};
 use crate::node::Node;
 use crate::requests::work::ReadProgram;
 use crate::{clients, peer_server, shards};
@@ -33,6 +33,7 @@ async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
         Task::spawn(log_compaction::compact_log(Arc::clone(&node))),
         Task::spawn(health::log_warnings(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
+        Task::spawn(damage::watch(Arc::clone(&node))),
         Task::spawn(subscribers::collect(Arc::clone(&node))),
         Task::spawn(subscribers::report_listeners(Arc::clone(&node))),
         Task::spawn(shards::run(Arc::clone(&node))),

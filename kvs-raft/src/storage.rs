@@ -4,11 +4,11 @@
 pub(crate) mod element;
 pub(crate) mod entry;
 pub(crate) mod events;
-pub(crate) mod founding_mark;
 pub(crate) mod last_change;
 pub(crate) mod leadership;
 pub(crate) mod local_state;
 pub(crate) mod log;
+pub(crate) mod mark;
 pub(crate) mod notes;
 pub(crate) mod proposal;
 pub(crate) mod receipts;

@@ -73,6 +73,10 @@ pub struct Stats {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrubbed_at_ms: Option<u64>,
+    /// Number of members that need a new copy because of damage; `None` without replication.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub damaged_members: Option<u64>,
 }
 
 /// The limit that makes a store evict its cache.

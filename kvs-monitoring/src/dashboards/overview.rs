@@ -85,6 +85,10 @@ const REPLICATION: &[Panel] = &[
                     "min by (namespace, kvsstore) (kvs_replication_spare_members{S})",
                     "may fail: {{namespace}}/{{kvsstore}}",
                 ),
+                (
+                    "max by (namespace, kvsstore) (kvs_replication_damaged_members{S})",
+                    "damaged: {{namespace}}/{{kvsstore}}",
+                ),
                 ("max by (namespace, pod) (kvs_replication_leader{S}) > 0", "leader: {{namespace}}/{{pod}}"),
             ],
             "How many members does each store have, how many of them may fail, and which one leads?",

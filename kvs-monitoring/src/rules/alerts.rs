@@ -408,6 +408,17 @@ pub const ALERTS: &[Alert] = &[
         with: &["KvsErrorBudgetBurn", "KvsErrorBudgetSlowBurn", "KvsCompactionFailing"],
     },
     Alert {
+        name: "KvsMembersDamaged",
+        severity: Page,
+        by: Store,
+        // The intact member reports the others, even while they keep exiting.
+        expression: "max by (%store) (kvs_replication_damaged_members) > 1",
+        wait: "1m",
+        summary: "Several members of a replicated store have damaged data.",
+        description: "Several members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have damaged data, so none gets a new copy automatically. Writes of the damaged keys can stop the store.",
+        with: &["KvsCorruption", "KvsNoLeader", "KvsStoreFailed", "KvsDown", "KvsNotReady", "KvsRestarting"],
+    },
+    Alert {
         name: "KvsInternalErrors",
         severity: Ticket,
         by: Server,

@@ -49,7 +49,7 @@ pub(crate) fn read(frontend: &Frontend, after: Option<&EntryName>, send: Sink<'_
     let (local, page) = (&frontend.store.local, head(&frontend.store.get(), frontend.store.ownership.number == 0)?);
     let page = Page { progress: frontend.store.notes.archive().as_deref().cloned(), ..page };
     let after = after.filter(|after| after.group == page.head.group).map(|after| after.index);
-    local.fail_on_corruption(Pages { log: &frontend.log, local }.fill(page, after, send))
+    local.check_read(Pages { log: &frontend.log, local }.fill(page, after, send))
 }
 
 /// The state of a store, without entries. `is_first` says whether it is shard 0.

@@ -13,7 +13,7 @@
 //! | 9 | a connection carries each attachment of its programs once; a follower reports its listeners; the seal |
 //! | 10 | reads without receipts; the leader counts subscribers, and lets blocked clients take turns; questions about clients |
 //! | 11 | `put` of a hash with fields that expire; the program `trim` |
-//! | 12 | forwarded programs carry the stamps of watched keys, and ask for holds of jobs |
+//! | 12 | forwarded programs carry the stamps of watched keys, and ask for holds of jobs; damage and scrubs in `Hello` |
 
 use kvs_engine::{Error, Kind, database};
 

@@ -46,10 +46,7 @@ pub(crate) async fn serve(node: Arc<Node>, scan: WireScan) -> io::Result<Respons
     let database = Some(scan.database).filter(|database| *database < DATABASES).ok_or(io::ErrorKind::InvalidInput)?;
     let read = move || {
         let store = &node.frontend.store;
-        store
-            .local
-            .fail_on_corruption(store.get().scan_kinds(Some(database), &scan.into_scan()))
-            .map_err(io::Error::other)
+        store.local.check_read(store.get().scan_kinds(Some(database), &scan.into_scan())).map_err(io::Error::other)
     };
     Ok(Response::Page(WirePage::new(platform::blocking(read).await?)))
 }

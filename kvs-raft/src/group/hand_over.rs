@@ -51,9 +51,9 @@ pub(crate) async fn before_stop(node: &Node) {
     }
 }
 
-/// Selects the next leader: a voter that responds, has caught up and has disk space. Prefers voters that are not being
-/// removed from the group.
-async fn successor(node: &Node) -> Option<u64> {
+/// Selects the next leader: a voter that responds, has caught up and has disk space. Prefers voters that are intact,
+/// and are not being removed from the group.
+pub(super) async fn successor(node: &Node) -> Option<u64> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
     let voters = members.voter_ids().filter(|voter| *voter != metrics.id && has_caught_up(&metrics, *voter));
@@ -62,7 +62,7 @@ async fn successor(node: &Node) -> Option<u64> {
         let hello =
             node.network.request_hello(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
         let stays_in_group = hello.members.contains(address);
-        Some((stays_in_group, voter))
+        Some(((!hello.is_damaged, stays_in_group), voter))
     });
     join_all(candidates).await.into_iter().flatten().max().map(|(_, voter)| voter)
 }

@@ -14,6 +14,7 @@ use serde::Serialize;
 use crate::base::level::FIRST_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
+use crate::group::damage;
 use crate::group::status::{MemberStatus, Role, Status, is_voter};
 use crate::node::{Leader, Node};
 use crate::storage::leadership::MAX_LAG_ENTRIES;
@@ -121,6 +122,7 @@ fn warnings(node: &Node, report: &Replication) -> Vec<String> {
     } else {
         warnings.extend(node.own.members.iter().filter_map(|address| warning_about(node, address)));
     }
+    warnings.extend(damage::warnings(node));
     warnings.extend(report.sealed_for.map(|to| format!("the store was handed over to {to}, and serves no key")));
     warnings.extend(report.archive.as_ref().and_then(|archive| archive.fault(node.own.clock.machine_time())));
     warnings

@@ -5,7 +5,7 @@
 //! | the member | without a majority of others, it |
 //! |---|---|
 //! | is not what it was: it has lost entries or its `member.json`, or has the data of another address | exits |
-//! | has damaged data | exits when it reads the damage |
+//! | has damaged data | continues, and exits if it can't apply an entry |
 //! | has no space for a snapshot beside its store | continues |
 //!
 //! Invariant: data is deleted only while the other members have a leader, and a majority with every committed entry.
@@ -115,12 +115,15 @@ impl Inspection<'_> {
     /// function only rewrites `member.json`.
     async fn discard_if_replaceable(&self, group: Option<&GroupId>, cause: Option<&str>) -> Result<bool> {
         let is_replaceable = async {
-            while !self.others_have_everything(group).await {
+            while !others_have_everything(&self.reliable_members(cause).await, self.local.metadata().node, group) {
                 sleep(CHECK_INTERVAL).await;
             }
         };
-        if timeout(self.own.timing.outage(), is_replaceable).await.is_err() {
-            tracing::warn!(cause, "this member keeps its data, because the other members have no majority");
+        if self.local.is_alone || timeout(self.own.timing.outage(), is_replaceable).await.is_err() {
+            tracing::warn!(
+                cause,
+                "this member keeps its data, because the other members have no majority with intact data"
+            );
             return Ok(false);
         }
         tracing::warn!(cause, "this member deletes its data, and gets a copy of the store from the leader");
@@ -128,23 +131,9 @@ impl Inspection<'_> {
         Ok(true)
     }
 
-    /// Whether another member leads the group of this member, and a majority of its voters responds and has all
-    /// committed entries.
-    async fn others_have_everything(&self, group: Option<&GroupId>) -> bool {
-        let hellos: Vec<Hello> = self.network.request_hellos().collect().await;
-        let node = self.local.metadata().node;
-        let has_this_member = |hello: &&Hello| {
-            hello.voters.contains(&node)
-                || hello.learners.contains(&node)
-                || group.is_some_and(|own| hello.group.as_ref() == Some(own))
-        };
-        hellos.iter().filter(has_this_member).any(|leader| {
-            // A leader of level 1 does not report the entries of its voters.
-            let is_complete = |voter: u64| leader.lead.as_ref().is_none_or(|lead| lead.is_complete_on(voter));
-            let responds = |voter: u64| hellos.iter().any(|hello| hello.node == voter);
-            leader.voters.iter().filter(|voter| responds(**voter) && is_complete(**voter)).count()
-                > leader.voters.len() / 2
-        })
+    /// The other members that respond. A member without a `change` could still vote, so it counts on no damaged one.
+    async fn reliable_members(&self, change: Option<&str>) -> Vec<Hello> {
+        self.network.request_hellos().filter(|hello| ready(change.is_some() || !hello.is_damaged)).collect().await
     }
 
     fn advice(&self, change: &str) -> Error {
@@ -159,4 +148,20 @@ impl Inspection<'_> {
     fn failed(&self, error: io::Error) -> Error {
         Error::io(format!("the data directory {}", self.data.display()), error)
     }
+}
+
+/// Whether another member leads the group of the member `node`, and a majority of its voters responds and has all
+/// committed entries.
+pub(super) fn others_have_everything(hellos: &[Hello], node: u64, group: Option<&GroupId>) -> bool {
+    let has_this_member = |hello: &&Hello| {
+        hello.voters.contains(&node)
+            || hello.learners.contains(&node)
+            || group.is_some_and(|own| hello.group.as_ref() == Some(own))
+    };
+    hellos.iter().filter(has_this_member).any(|leader| {
+        // A leader of level 1 does not report the entries of its voters.
+        let is_complete = |voter: u64| leader.lead.as_ref().is_none_or(|lead| lead.is_complete_on(voter));
+        let responds = |voter: u64| hellos.iter().any(|hello| hello.node == voter);
+        leader.voters.iter().filter(|voter| responds(**voter) && is_complete(**voter)).count() > leader.voters.len() / 2
+    })
 }

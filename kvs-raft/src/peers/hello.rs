@@ -50,6 +50,12 @@ pub(crate) struct Hello {
     /// The keyspace notifications that the member's clients want; `None` if they want none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) subscriptions: Option<Subscriptions>,
+    /// Whether the member has found damage in its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_damaged: bool,
+    /// The node ids of the damaged members after whose report this member has verified its whole store.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) scrubbed_for: Vec<u64>,
     /// The address at which clients reach the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) client_address: Option<String>,

@@ -103,6 +103,13 @@ impl Network {
         routes.iter().filter_map(|(address, route)| Some((address.clone(), route.report()?.ok()?))).collect()
     }
 
+    /// The last successful probe of each member that reported damage in it, even if it does not respond now.
+    pub(crate) fn damaged(&self) -> Vec<(String, Arc<Contact>)> {
+        let routes = self.routes.locked();
+        let damaged = |route: &Route| route.last_contact().filter(|contact| contact.hello.is_damaged);
+        routes.iter().filter_map(|(address, route)| Some((address.clone(), damaged(route)?))).collect()
+    }
+
     /// The members whose last probe failed.
     pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
         self.routes.locked().values().filter_map(|route| route.report()?.err()).collect()

@@ -167,7 +167,7 @@ impl Leader {
         read: impl FnOnce(&KvStore) -> kvs_engine::Result<T> + Send + 'static,
     ) -> Result<T> {
         let store = Arc::clone(&self.node.frontend.store);
-        let result = platform::compute(move || store.local.fail_on_corruption(read(&store.get()))).await;
+        let result = platform::compute(move || store.local.check_read(read(&store.get()))).await;
         result.map_err(|error| Failure::Interrupted(error.to_string()))
     }
 }

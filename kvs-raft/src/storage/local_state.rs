@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::group_id::GroupId;
 use crate::base::lock::Lock as _;
 use crate::base::platform::random;
+use crate::storage::mark::Mark;
 use crate::storage::stalls::Stalls;
 use crate::storage::types::{LogId, Vote};
 
@@ -135,6 +136,10 @@ pub(crate) struct LocalState {
     changing: Mutex<()>,
     failure: OnceLock<Error>,
     pub(crate) stalls: Stalls,
+    /// Whether the settings name no other member, so that no copy can replace damaged data.
+    pub(crate) is_alone: bool,
+    /// Set from the finding of damage until a copy has replaced the data.
+    pub(crate) damaged: Mark,
     /// Has a further reference for each snapshot that lies beside the store.
     incoming: Arc<()>,
 }
@@ -145,6 +150,8 @@ impl LocalState {
     pub(crate) fn new(directory: PathBuf, metadata: Option<Metadata>) -> Self {
         let metadata = Mutex::new(metadata.unwrap_or_else(|| Metadata { node: random(), ..Metadata::default() }));
         Self {
+            is_alone: false,
+            damaged: Mark::read(&directory, "DAMAGED"),
             directory,
             metadata,
             changing: Mutex::default(),
@@ -204,10 +211,33 @@ impl LocalState {
 
     /// Sets the fatal error. If the error is corruption, also requests a rebuild.
     pub(crate) fn fail(&self, error: Error) {
-        if matches!(error, Error::Corruption { .. }) {
+        if matches!(error, Error::Corruption { .. }) && !self.is_alone {
+            self.record_damage();
             self.request_rebuild();
         }
         let _ = self.failure.set(error);
+    }
+
+    /// Makes this member report damage to the others, and wait for a new copy (see `damage.rs`).
+    pub(crate) fn record_damage(&self) {
+        if self.tolerates_damage() {
+            return;
+        }
+        tracing::error!("this member has damaged data; it gets a new copy if the other members are intact");
+        if let Err(error) = self.damaged.set(true) {
+            tracing::error!(%error, "can't record that this member has damaged data");
+        }
+    }
+
+    /// Whether damage fails only the requests that meet it. An exit would not help a member that can't get a copy, or
+    /// already waits for one.
+    pub(crate) fn tolerates_damage(&self) -> bool {
+        self.is_alone || self.damaged.is_set()
+    }
+
+    /// Like [`fail_on_corruption`](Self::fail_on_corruption), for a read without which the member can continue.
+    pub(crate) fn check_read<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
+        if self.tolerates_damage() { result } else { self.fail_on_corruption(result) }
     }
 
     /// Sets `needs_rebuild`. At its next start, this member then replaces its data with the leader's, provided that the

@@ -8,8 +8,8 @@
 use std::io;
 use std::sync::Arc;
 
-use kvs_engine::KvStore;
 use kvs_engine::backup::Outgoing;
+use kvs_engine::{Error, KvStore};
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
@@ -44,15 +44,23 @@ impl Snapshot {
         .await
     }
 
-    /// The files to send. They are verified, so corruption never spreads to another member.
+    /// The files to send. They are verified, so corruption never spreads to another member. A leader that finds
+    /// damage keeps running: the receiver does not vote yet, so the group may need the vote of this member.
     ///
     /// # Errors
     /// As [`KvStore::backup`].
     pub(crate) async fn into_outgoing(self) -> io::Result<Outgoing> {
         let Self::Local(store) = self else { return Err(io::Error::other("a member sends only its own store")) };
         platform::blocking(move || {
-            let current = KvStore::clone(&store.get());
-            store.local.fail_on_corruption(current.backup_outgoing(&[IDENTITY])).map_err(io::Error::other)
+            if store.local.damaged.is_set() {
+                return Err(io::Error::other("a member with damaged data sends no copy"));
+            }
+            let outgoing = KvStore::clone(&store.get()).backup_outgoing(&[IDENTITY]);
+            if let Err(error @ Error::Corruption { .. }) = &outgoing {
+                tracing::error!(%error, "can't copy the store for another member");
+                store.local.record_damage();
+            }
+            outgoing.map_err(io::Error::other)
         })
         .await
     }

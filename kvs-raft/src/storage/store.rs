@@ -172,6 +172,9 @@ impl CurrentStore {
         if let Err(error) = removed {
             tracing::warn!(%error, "can't remove the old store yet");
         }
+        if let Err(error) = self.local.damaged.set(false) {
+            tracing::warn!(%error, "can't record that the damaged store was replaced");
+        }
         Ok(())
     }
 }

@@ -249,6 +249,9 @@ catalogue! {
         "How many members does the store have?");
     REPLICATION_LEADER = gauge("kvs_replication_leader", Flag, &[],
         "1 while this member acts as the leader.", "Which member leads?");
+    REPLICATION_DAMAGED_MEMBERS = gauge("kvs_replication_damaged_members", Count, &[],
+        "Members that have found damage and need a new copy. A member that is down counts as it has reported last.",
+        "How many copies of the data are damaged?");
     REPLICATION_SPARE_MEMBERS = gauge("kvs_replication_spare_members", Count, &[],
         "Members that may still fail before the store stops. Only the leader has this metric.",
         "How many members can the store lose?");

@@ -75,6 +75,7 @@ impl Figures {
         to.value(&catalogue::WAL_WRITTEN_BYTES, self.engine.appended_bytes);
         if let Some(status) = &self.replication {
             replication::export(to, status);
+            to.value(&catalogue::REPLICATION_DAMAGED_MEMBERS, self.engine.damaged_members.unwrap_or(0));
         }
     }
 
