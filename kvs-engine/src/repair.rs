@@ -36,12 +36,15 @@
 mod collections;
 mod loss;
 mod salvage;
+mod tail;
 
 use std::path::Path;
 use std::sync::Arc;
 
 pub use loss::{KeyLoss, Loss, Then};
 use serde::Serialize;
+#[doc(hidden)]
+pub use tail::Tail;
 
 use crate::dump;
 use crate::engine::KvsEngine as _;
@@ -113,6 +116,19 @@ pub fn plan(dir: impl AsRef<Path>) -> Result<Plan> {
 /// # Errors
 /// As [`plan`].
 pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
+    plan_from(storage, &mut |_| Ok(()))
+}
+
+/// As [`plan`], for the store of a member. `add_tail` adds the writes that only its log has.
+///
+/// # Errors
+/// As [`plan`], and the errors of `add_tail`.
+#[doc(hidden)]
+pub fn plan_with_tail(dir: &Path, add_tail: &mut dyn FnMut(&mut Tail<'_>) -> Result<()>) -> Result<Plan> {
+    plan_from(Arc::new(existing(dir)?), add_tail)
+}
+
+fn plan_from(storage: Arc<dyn Storage>, add_tail: &mut dyn FnMut(&mut Tail<'_>) -> Result<()>) -> Result<Plan> {
     let lock = lock_store(storage.as_ref())?;
     let names = sorted_names(storage.as_ref())?;
     let (report, manifest) = verify::check_directory(storage.as_ref(), &names, Holds::Records)?;
@@ -122,8 +138,14 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let is_listed = |id| manifest.as_ref().is_some_and(|manifest| manifest.lists(id));
     let is_unlisted = |name: &String| id_of(name).is_some_and(|id| !is_listed(id));
     let without_manifest = manifest.is_none() || reads_all && names.iter().any(is_unlisted);
-    let mut salvage = salvage::Salvage::read(storage.as_ref(), &names, manifest.as_ref(), reads_all)?;
-    let broken = collections::drop_broken(&mut salvage, storage.as_ref())?;
+    let mut salvage = salvage::Salvage::default();
+    salvage::read_segments(storage.as_ref(), &names, manifest.as_ref(), reads_all, |name, bytes| {
+        salvage.take(name, bytes)
+    })?;
+    let mut tail = Tail { salvage: &mut salvage, storage: storage.as_ref(), losses: Vec::new() };
+    add_tail(&mut tail)?;
+    let mut broken = tail.losses;
+    broken.extend(collections::drop_broken(&mut salvage, storage.as_ref())?);
     // A damaged checkpoint loses no data, because the log has all records.
     let is_loss = |finding: &Finding| finding.kind.is_damage() && finding.kind != FindingKind::DamagedCheckpoint;
     let damage = report.findings.into_iter().filter(is_loss);

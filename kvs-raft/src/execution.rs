@@ -4,6 +4,7 @@
 mod awaited_reports;
 pub(crate) mod collect;
 pub(crate) mod confirm;
+mod damaged_keys;
 pub(crate) mod dispatch;
 pub(crate) mod overlay;
 pub(crate) mod propose;

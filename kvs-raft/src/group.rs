@@ -9,5 +9,6 @@ pub(crate) mod log_compaction;
 pub(crate) mod membership;
 pub(crate) mod rebuild;
 pub(crate) mod recover;
+pub(crate) mod repair;
 pub(crate) mod status;
 pub(crate) mod subscribers;

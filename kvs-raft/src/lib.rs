@@ -119,6 +119,8 @@ pub use group::health::Health;
 #[doc(hidden)]
 pub use group::recover::found_at_next_start;
 pub use group::recover::leave_at_next_start;
+#[doc(hidden)]
+pub use group::repair::MemberRepair;
 pub use group::status::{MemberStatus, Role, Status};
 pub use member::Group;
 #[doc(hidden)]

@@ -311,10 +311,8 @@ fn a_stopped_member_is_verified_and_gets_the_advice_for_members() {
     let out = succeed(here.path(), &["verify"]);
     assert!(out.starts_with("sound: "), "{out}");
 
-    for (arguments, advice) in [(&["restore", "--from", "b"][..], "stop all members"), (&["repair"], "new copy")] {
-        let (code, _, err) = run(here.path(), arguments);
-        assert!(code == Some(2) && err.contains(advice), "{err}");
-    }
+    let (code, _, err) = run(here.path(), &["restore", "--from", "b"]);
+    assert!(code == Some(2) && err.contains("stop all members"), "{err}");
     for (file, text) in [("00000001.log", "marker"), ("raft/log/00000001.log", "marker"), ("raft/member.json", "node")]
     {
         let path = here.path().join("kvs").join(file);

@@ -42,6 +42,8 @@ struct Location {
 pub(super) struct Salvage {
     files: Vec<String>,
     keys: HashMap<Vec<u8>, Location>,
+    /// The values that are newer than the files.
+    newer: HashMap<Vec<u8>, Held>,
     pub(super) records: u64,
     /// The size of the segments that were read, without their preallocated space.
     pub(super) log_bytes: u64,
@@ -51,57 +53,65 @@ pub(super) struct Salvage {
     pub(super) owners: HashMap<u128, Vec<u8>>,
 }
 
-impl Salvage {
-    /// Reads every segment that the manifest lists. If `all` is true, reads every segment in the directory instead.
-    /// Skips segments whose log ID differs from the manifest's.
-    ///
-    /// # Errors
-    /// [`Error::WrongFolder`] if there are segments of two logs and no manifest to choose between them; I/O errors.
-    pub(super) fn read(
-        storage: &dyn Storage,
-        names: &[String],
-        manifest: Option<&Manifest>,
-        all: bool,
-    ) -> Result<Self> {
-        let mut salvage = Self::default();
-        let is_read =
-            |name: &&String| id_of(name).is_some_and(|id| all || manifest.is_some_and(|manifest| manifest.lists(id)));
-        let mut durable = manifest.map_or(0, |manifest| manifest.durable);
-        for name in names.iter().filter(|name| is_unsealed(name, manifest)) {
-            let bytes = read_file(storage, name)?;
-            durable = durable.max(scan_of(&bytes).map_or(0, |scan| scan.durable));
-        }
-        let mut first: Option<(String, &String)> = None;
-        for name in names.iter().filter(is_read) {
-            let bytes = read_file(storage, name)?;
-            if manifest.is_some_and(|manifest| is_of_another(&bytes, &manifest.log)) {
-                continue;
-            }
-            if let Some(log) = log_of(&bytes) {
-                let (known, other) = first.get_or_insert_with(|| (log.clone(), name));
-                if *known != log {
-                    let reason = format!(
-                        "has no valid manifest, and {other} and {name} belong to different logs; \
-                         move away the files that do not belong to this store, and repair again"
-                    );
-                    return Err(Error::WrongFolder { folder: storage.path(""), reason });
-                }
-            }
-            let end = if is_unsealed(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
-            salvage.take(name, &bytes[..end]);
-        }
-        Ok(salvage)
+/// Reads every segment that the manifest lists. If `all` is true, reads every segment in the directory instead.
+/// Skips segments whose log ID differs from the manifest's. `take` gets the name and the bytes of each one.
+///
+/// # Errors
+/// [`Error::WrongFolder`] if there are segments of two logs and no manifest to choose between them; I/O errors.
+pub(super) fn read_segments(
+    storage: &dyn Storage,
+    names: &[String],
+    manifest: Option<&Manifest>,
+    all: bool,
+    mut take: impl FnMut(&str, &[u8]),
+) -> Result<()> {
+    let is_read =
+        |name: &&String| id_of(name).is_some_and(|id| all || manifest.is_some_and(|manifest| manifest.lists(id)));
+    let mut durable = manifest.map_or(0, |manifest| manifest.durable);
+    for name in names.iter().filter(|name| is_unsealed(name, manifest)) {
+        let bytes = read_file(storage, name)?;
+        durable = durable.max(scan_of(&bytes).map_or(0, |scan| scan.durable));
     }
+    let mut first: Option<(String, &String)> = None;
+    for name in names.iter().filter(is_read) {
+        let bytes = read_file(storage, name)?;
+        if manifest.is_some_and(|manifest| is_of_another(&bytes, &manifest.log)) {
+            continue;
+        }
+        if let Some(log) = log_of(&bytes) {
+            let (known, other) = first.get_or_insert_with(|| (log.clone(), name));
+            if *known != log {
+                let reason = format!(
+                    "has no valid manifest, and {other} and {name} belong to different logs; \
+                         move away the files that do not belong to this store, and repair again"
+                );
+                return Err(Error::WrongFolder { folder: storage.path(""), reason });
+            }
+        }
+        let end = if is_unsealed(name, manifest) { torn_from(&bytes, durable) } else { bytes.len() };
+        take(name, &bytes[..end]);
+    }
+    Ok(())
+}
 
+/// The intact lines of a file, each with its offset.
+pub(super) fn intact_lines(bytes: &[u8]) -> impl Iterator<Item = (usize, frame::Line<'_>)> {
+    let mut offset = 0;
+    std::iter::from_fn(move || {
+        let start = scan::next_line(bytes, offset)?;
+        let line = frame::read_line(&bytes[start..]).expect("a line was found here");
+        offset = start + line.bytes();
+        Some((start, line))
+    })
+}
+
+impl Salvage {
     /// Adds every intact record of a file, and skips the damage between records.
-    fn take(&mut self, name: &str, bytes: &[u8]) {
+    pub(super) fn take(&mut self, name: &str, bytes: &[u8]) {
         let file = self.files.len();
         self.files.push(name.to_owned());
         self.log_bytes += bytes.len() as u64;
-        let mut offset = 0;
-        while let Some(start) = scan::next_line(bytes, offset) {
-            let line = frame::read_line(&bytes[start..]).expect("a line was found here");
-            offset = start + line.bytes();
+        for (start, line) in intact_lines(bytes) {
             if line.sequence == 0 || group::announced(line.payload).is_some() {
                 self.sequences.insert(line.sequence);
                 continue;
@@ -126,6 +136,13 @@ impl Salvage {
                 }
             }
         }
+    }
+
+    /// Changes a key after all files were taken. `sequence` must exceed those of the files.
+    pub(super) fn change(&mut self, key: Vec<u8>, held: Option<Held>, sequence: u64) {
+        let (removed, kind) = (held.is_none(), held.as_ref().map_or(Kind::String, |held| held.kind));
+        self.keys.insert(key.clone(), Location { sequence, file: 0, offset: 0, bytes: 0, removed, kind });
+        self.newer.extend(held.map(|held| (key, held)));
     }
 
     /// The saved keys, with the internal ones.
@@ -175,6 +192,9 @@ impl Salvage {
         let mut open: Option<(usize, Arc<dyn StorageFile>)> = None;
         move |key, _| {
             let Some(place) = self.keys.get(key).filter(|place| !place.removed) else { return Ok(None) };
+            if let Some(held) = self.newer.get(key) {
+                return Ok(Some(held.clone()));
+            }
             let name = &self.files[place.file];
             let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
             let file = match open.take() {

@@ -110,6 +110,11 @@ impl Pages<'_> {
         match read {
             Ok(entries) if !is_purged => Ok(entries),
             Ok(_) | Err(Error::NotInLog { .. }) => Ok(Vec::new()),
+            // No other member has these entries. After a gap, the archiver continues with a new base.
+            Err(error @ Error::Corruption { .. }) if self.local.is_alone => {
+                tracing::error!(%error, "the Raft log is damaged, so the archive may get a gap");
+                Ok(Vec::new())
+            }
             Err(error) => Err(error),
         }
     }

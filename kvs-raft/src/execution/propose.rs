@@ -19,6 +19,7 @@ use openraft::raft::ClientWriteResult;
 use crate::base::platform;
 use crate::base::tasks::Instant;
 use crate::execution::awaited_reports::AwaitedReports;
+use crate::execution::damaged_keys::run_round;
 use crate::execution::overlay::Overlay;
 use crate::execution::round::Round;
 use crate::node::Node;
@@ -114,15 +115,14 @@ impl Proposer {
     async fn run(&mut self, batch: PendingBatch) -> (PendingBatch, Result<Round>) {
         if self.was_quick
             && !batch.has_large_request()
-            && let Some(round) =
-                platform::within(DEADLINE, || Round::run(&self.node, &self.overlay, &batch, QUICK_TIME))
+            && let Some(round) = platform::within(DEADLINE, || run_round(&self.node, &self.overlay, &batch, QUICK_TIME))
         {
             return (batch, round);
         }
         let (node, overlay) = (Arc::clone(&self.node), take(&mut self.overlay));
         self.node.begin_round();
         let (round, batch, overlay) =
-            platform::compute(move || (Round::run(&node, &overlay, &batch, MAX_TIME), batch, overlay)).await;
+            platform::compute(move || (run_round(&node, &overlay, &batch, MAX_TIME), batch, overlay)).await;
         self.overlay = overlay;
         self.node.end_round(round.iter().flat_map(|round| &round.proposal).map(Proposal::bytes).sum());
         (batch, round)

@@ -50,11 +50,17 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    /// Runs the first requests of a batch, up to the limits of a round. It takes no further one after `max_time`.
+    /// Runs up to `count` requests of a batch, within the limits of a round. It takes no further one after `max_time`.
     ///
     /// # Errors
     /// [`Error::Corruption`] if a request has met damaged data, and the errors of a [`deadline`].
-    pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch, max_time: Duration) -> Result<Self> {
+    pub(crate) fn run(
+        node: &Node,
+        overlay: &Overlay,
+        batch: &PendingBatch,
+        count: usize,
+        max_time: Duration,
+    ) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
@@ -92,11 +98,12 @@ impl Round {
                 store.page_of_keys(database, cursor, count).map(|(keys, next)| ([keys, new].concat(), next))
             },
             may_have_collections: overlay.has_collections() || store.may_have_collections(),
+            tolerates_damage: node.local().tolerates_damage(),
             limits: options.limits,
             now,
         };
         let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= max_time;
-        let round = view.run(batch.requests(), admit, is_late)?;
+        let round = view.run(batch.requests().take(count), admit, is_late)?;
         if round.changes.iter().flat_map(|(_, held)| held).map(|held| held.value.len()).sum::<usize>() > 2 * MAX_BYTES {
             deadline::check_unlimited()?;
         }

@@ -47,16 +47,21 @@ pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
 /// # Errors
 /// I/O errors.
 pub fn found_at_next_start(data: &Path) -> io::Result<()> {
+    found_in_place_of(data, GroupId::unused())
+}
+
+/// Like [`found_at_next_start`], for a group that replaces `former`.
+pub(super) fn found_in_place_of(data: &Path, former: GroupId) -> io::Result<()> {
     let directory = data.join(DIRECTORY);
     if !directory.exists() {
         kvs_engine::storage::create_directory(&directory, data)?;
     }
-    LocalState::new(directory, None).leave_group(None, Some(GroupId::unused()))?;
+    LocalState::new(directory, None).leave_group(None, Some(former))?;
     File::open(data)?.sync_all()
 }
 
 /// The store of a member whose `member.json` is damaged.
-fn only_store(data: &Path) -> io::Result<Option<String>> {
+pub(super) fn only_store(data: &Path) -> io::Result<Option<String>> {
     match &stores_on_disk(data, &data.join(DIRECTORY))[..] {
         [] => Err(io::ErrorKind::NotFound.into()),
         [store] => Ok(store.clone()),

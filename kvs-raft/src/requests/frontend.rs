@@ -80,6 +80,7 @@ impl Frontend {
             list,
             page,
             may_have_collections: true,
+            tolerates_damage: false,
             limits: options.limits,
             now: options.clock.now(),
         };

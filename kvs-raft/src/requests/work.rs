@@ -63,6 +63,8 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) list: L,
     pub(crate) page: &'f dyn Fn(u8, u64, usize) -> Result<KeyPage>,
     pub(crate) may_have_collections: bool,
+    /// Whether damage fails only the request that meets it, instead of the round.
+    pub(crate) tolerates_damage: bool,
     pub(crate) limits: Limits,
     pub(crate) now: u64,
 }
@@ -78,8 +80,18 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         admit: impl Fn(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Result<Round> {
-        let Self { fence, cache: (store, writing), stamps, mut read, list, page, may_have_collections, limits, now } =
-            self;
+        let Self {
+            fence,
+            cache: (store, writing),
+            stamps,
+            mut read,
+            list,
+            page,
+            may_have_collections,
+            tolerates_damage,
+            limits,
+            now,
+        } = self;
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
         // For the same reason, this records that the running request has read a key of another shard.
@@ -89,7 +101,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
             keys::check_key(key)?;
             fence.check(key).inspect_err(|error| refusal.set(Some(error.clone())))?;
             read(key, wants_value).inspect_err(|error| {
-                if matches!(error, Error::Corruption { .. }) {
+                if matches!(error, Error::Corruption { .. }) && !tolerates_damage {
                     damage = Some(error.clone());
                 }
             })

@@ -27,6 +27,12 @@ pub fn record_replaced(data: &Path, group: u64) -> io::Result<()> {
     write(data, &Founding { replaced: Some(group), ..Founding::default() })
 }
 
+/// Like [`record_replaced`], for a repaired directory.
+pub(crate) fn record_repaired(data: &Path, replaced: Option<u64>) -> io::Result<()> {
+    create_directory(&data.join(DIRECTORY), data)?;
+    write(data, &Founding { replaced, is_restored: true, ..Founding::default() })
+}
+
 /// Records the last entry that a store has of its former group, if it had one.
 pub(crate) fn record_parent(store: &CurrentStore) -> io::Result<()> {
     let position = Position::of(&store.get()).map_err(io::Error::other)?;
@@ -34,10 +40,8 @@ pub(crate) fn record_parent(store: &CurrentStore) -> io::Result<()> {
     let number = group.own_number().parse().ok();
     let recovered = number.filter(|_| store.local.metadata().former_group == Some(group));
     let (parent, known) = (number.map(|number| (number, position.index, position.at)), read(&store.data));
-    write(
-        &store.data,
-        &Founding { parent, replaced: recovered.or(known.replaced), is_restored: recovered.is_some(), ..known },
-    )
+    let is_restored = known.is_restored || recovered.is_some();
+    write(&store.data, &Founding { parent, replaced: recovered.or(known.replaced), is_restored, ..known })
 }
 
 /// How a group begins that is founded on this store now.

@@ -11,6 +11,7 @@ use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
 use super::data_dir::{DataDirArguments, MEMBER_REMEDY, local_directory, require_kvs};
 use super::result::{Verdict, stdout_error, to_json};
+use crate::data_dir::DataDir;
 use crate::data_dir::replaced::{finish_interrupted, replace};
 use crate::error::ServerError;
 
@@ -74,18 +75,42 @@ impl Report<'_> {
     }
 }
 
+/// Adds the files of a member to a repaired directory.
+type Finish = Box<dyn Fn(&Path) -> io::Result<()>>;
+
 impl Repair {
+    fn plan(&self, located: &DataDir) -> Result<(Plan, Finish), ServerError> {
+        #[cfg(feature = "replication")]
+        if located.is_member()
+            && let Some((plan, member)) = kvs_raft::MemberRepair::plan(&located.path)?
+        {
+            use crate::data_dir::{identity::IDENTITY_NAME, replaced::copy_note};
+            let is_in_place = self.replace;
+            let finish = move |repaired: &Path| {
+                // A member that has received its store reports the id that came with it.
+                copy_note(&member.store, repaired, IDENTITY_NAME)?;
+                member.record_origin(repaired, is_in_place)
+            };
+            return Ok((plan, Box::new(finish)));
+        }
+        located.refuse_member(MEMBER_REMEDY)?;
+        let data_dir = require_kvs(self.data_dir.clone().choose()?, "repair")?;
+        Ok((kvs_engine::repair::plan(data_dir)?, Box::new(|_| Ok(()))))
+    }
+
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let located = self.data_dir.locate()?;
-        located.refuse_member(MEMBER_REMEDY)?;
         if self.replace {
             finish_interrupted(&located.path)?;
         }
-        let data_dir = require_kvs(self.data_dir.choose()?, "repair")?;
-        let plan = kvs_engine::repair::plan(&data_dir)?;
+        let ((plan, finish), data_dir) = (self.plan(&located)?, located.path);
         let repaired = match &self.to {
-            Some(to) => Some(plan.save_into(to)?),
-            None if self.replace => replace(&data_dir, &plan)?,
+            Some(to) => {
+                let repaired = plan.save_into(to)?;
+                finish(to).map_err(|error| ServerError::io(format!("cannot write into {}", to.display()), error))?;
+                Some(repaired)
+            }
+            None if self.replace => replace(&data_dir, &plan, &finish)?,
             None => None,
         };
         let to = self.to.as_deref().or_else(|| self.replace.then_some(data_dir.as_path()));

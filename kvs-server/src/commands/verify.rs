@@ -82,7 +82,7 @@ fn verify_parts(backup: &Path) -> Result<Report, ServerError> {
 fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::io::Result<()> {
     for finding in &report.findings {
         let line = finding.to_string();
-        // The engine recommends `repair` for damaged records, which does not work on a member.
+        // The engine recommends `repair` for damaged records, but a member may get a copy without a loss.
         match line.strip_suffix(FindingKind::DamagedRecord.remedy()).filter(|_| is_member) {
             Some(damage) => writeln!(out, "{damage}{MEMBER_REMEDY}")?,
             None => writeln!(out, "{line}")?,

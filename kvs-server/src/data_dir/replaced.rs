@@ -31,13 +31,17 @@ use crate::error::ServerError;
 const UNFINISHED_NAME: &str = "UNFINISHED";
 
 /// Replaces a damaged directory by a new one with the intact data that `plan` has found. Returns `None` if nothing is
-/// damaged.
+/// damaged. `finish` adds further files to the new directory.
 ///
 /// # Errors
 /// * [`ServerError::Configuration`] if `DATA.damaged` remains from an earlier repair, or if the directory can't be
 ///   replaced;
 /// * the errors of [`Plan::save_into`].
-pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>, ServerError> {
+pub(crate) fn replace(
+    directory: &Path,
+    plan: &Plan,
+    finish: &dyn Fn(&Path) -> io::Result<()>,
+) -> Result<Option<Repaired>, ServerError> {
     let swap = Swap::of_repair(directory);
     let (scratch, damaged) = (&swap.next, &swap.former);
     let failed = &failed("cannot repair", directory);
@@ -61,13 +65,17 @@ pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>,
     plan.release_ballast();
     let repaired = plan.save_into(scratch)?;
     for note in [IDENTITY_NAME, MARKER_NAME] {
-        if let Some(bytes) = small_file::read(&directory.join(note), u64::MAX).map_err(failed)? {
-            write_file(&scratch.join(note), &bytes).and_then(|file| file.sync_all()).map_err(failed)?;
-        }
+        copy_note(directory, scratch, note).map_err(failed)?;
     }
-    sync_directory(scratch).map_err(failed)?;
+    finish(scratch).and_then(|()| sync_directory(scratch)).map_err(failed)?;
     swap.exchange().map_err(failed)?;
     Ok(Some(repaired))
+}
+
+/// Copies a small file into another directory, if the file exists.
+pub(crate) fn copy_note(from: &Path, to: &Path, name: &str) -> io::Result<()> {
+    let bytes = small_file::read(&from.join(name), u64::MAX)?;
+    bytes.map_or(Ok(()), |bytes| write_file(&to.join(name), &bytes)?.sync_all())
 }
 
 /// Keeps the `DATA.repairing` of an earlier run under a free name, because it may be the only copy of damaged data.
