@@ -113,6 +113,7 @@ impl Member {
             Some(frontend) => frontend,
             None => open_files(directory, options, &local, &ownership).await?,
         };
+        local.find_data_aside();
         Ok(Self { frontend: Arc::new(frontend), own, network, listener })
     }
 }
@@ -153,7 +154,7 @@ async fn open_files(
     let open_log = || FramedLog::open(&log_directory, log_options(options));
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
-        local.damaged.set(false).map_err(failed("writing into", &raft))?;
+        local.damaged.set(false).and_then(|()| local.diverged.set(false)).map_err(failed("writing into", &raft))?;
         // The store may contain the Raft state of a former group, for example after a restore. Remove that state.
         source::record_parent(&store).map_err(failed("writing into", &raft))?;
         store.get().leave_group()?;

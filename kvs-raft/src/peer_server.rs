@@ -4,6 +4,7 @@
 //! Invariants:
 //! * the requests of one connection start in order, and their responses are sent in order, except those of reads;
 //! * a member that has lost acknowledged entries fails at the first request of its leader, and acknowledges nothing more;
+//! * a member whose committed entries contradict those of its leader fails before openraft gets the request;
 //! * an entry or an operation that this member does not know never reaches the log.
 
 use std::fmt::Display;
@@ -18,6 +19,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use kvs_engine::Error;
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::RaftError;
 use openraft::raft::AppendEntriesRequest;
 use serde_json::value::RawValue;
@@ -39,8 +41,9 @@ use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::requests::work::ReadProgram;
 use crate::shards;
+use crate::storage::diverged::contradicts;
 use crate::storage::snapshot::Snapshot;
-use crate::storage::types::{Entry, Types, entry_id};
+use crate::storage::types::{Entry, LogId, Types, Vote, entry_id};
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
@@ -127,6 +130,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 start(async move { raft.handle_transfer_leader(request).await.map(|_| Response::Done) })
             }
             Request::Snapshot { vote, meta, files } => {
+                check_history(&vote, meta.last_log_id, node).map_err(io::Error::other)?;
                 let snapshot = Snapshot::Received(receive_files(&mut reader, &files, &node.frontend.store).await?);
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
@@ -237,6 +241,20 @@ fn check_append(request: &AppendEntriesRequest<Types>, node: &Node) -> Result<()
     if request.entries.iter().any(is_unknown) {
         let cause = io::Error::other("it has an operation that this version does not know; upgrade this server");
         node.local().fail(Error::io("receiving an entry from the leader", cause));
+    }
+    let entries = request.entries.iter().map(|entry| entry.log_id);
+    check_history(&request.vote, entries.chain(request.prev_log_id).chain(request.leader_commit), node)
+}
+
+/// Checks that a leader with these entries can have all that this member has committed, and that it has not failed.
+fn check_history(leader: &Vote, entries: impl IntoIterator<Item = LogId>, node: &Node) -> Result<(), String> {
+    // After a snapshot, the store can be ahead of the committed entries.
+    let applied = (node.frontend.leadership.applied_term(), node.frontend.leadership.applied_index());
+    let own = applied.max(node.raft.metrics().borrow_watched().local_committed.map(entry_id).unwrap_or_default());
+    // A deposed leader may have entries that were never committed.
+    let is_current = leader.leader_id().term >= node.local().term().max(own.0);
+    if own.0 > 0 && is_current && entries.into_iter().any(|entry| contradicts(entry_id(entry), own)) {
+        node.local().fail_as_diverged(&node.frontend.store.data);
     }
     node.local().failure().map_or(Ok(()), |error| Err(error.to_string()))
 }

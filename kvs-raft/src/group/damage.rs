@@ -33,6 +33,10 @@ pub(crate) async fn watch(node: Arc<Node>) {
         let received_at = |member| reports.get(&member).copied().unwrap_or_else(Instant::now);
         reports = damaged.map(|(_, contact)| (contact.hello.node, received_at(contact.hello.node))).collect();
         publish_scrubs(&node, &reports);
+        // The warning about data that was set aside ends when a user has deleted it.
+        if node.local().data_aside.locked().is_some() {
+            node.local().find_data_aside();
+        }
         if node.local().damaged.is_set() && node.frontend.is_open() {
             match node.leader() {
                 Leader::Local { .. } => step_down(&node).await,

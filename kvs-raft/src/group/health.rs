@@ -17,6 +17,7 @@ use crate::base::tasks::sleep;
 use crate::group::damage;
 use crate::group::status::{MemberStatus, Role, Status, is_voter};
 use crate::node::{Leader, Node};
+use crate::storage::diverged;
 use crate::storage::leadership::MAX_LAG_ENTRIES;
 
 /// A larger difference between the clocks of two machines causes a warning, in milliseconds.
@@ -123,6 +124,8 @@ fn warnings(node: &Node, report: &Replication) -> Vec<String> {
         warnings.extend(node.own.members.iter().filter_map(|address| warning_about(node, address)));
     }
     warnings.extend(damage::warnings(node));
+    warnings.extend(node.local().lack_of_room.locked().clone());
+    warnings.extend(node.local().data_aside.locked().as_deref().map(diverged::advice));
     warnings.extend(report.sealed_for.map(|to| format!("the store was handed over to {to}, and serves no key")));
     warnings.extend(report.archive.as_ref().and_then(|archive| archive.fault(node.own.clock.machine_time())));
     warnings
@@ -164,6 +167,9 @@ fn client_address_of(node: &Node, address: &str) -> Option<String> {
 pub(crate) fn not_ready(node: &Node) -> Option<&'static str> {
     let is_voter = is_voter(node.raft.metrics().borrow_watched().membership_config.membership(), *node.raft.node_id());
     let is_member = is_voter && node.own.members.contains(&node.own.address) && node.local().failure().is_none();
+    if !is_member && node.local().lack_of_room.locked().is_some() {
+        return Some("no room for a copy beside the data that was set aside");
+    }
     if is_member && node.awaits_majority() {
         return Some("waiting for a majority");
     }

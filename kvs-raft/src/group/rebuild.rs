@@ -5,6 +5,7 @@
 //! | the member | without a majority of others, it |
 //! |---|---|
 //! | is not what it was: it has lost entries or its `member.json`, or has the data of another address | exits |
+//! | has applied entries that the leader lacks; it sets its store aside first | exits |
 //! | has damaged data | continues, and exits if it can't apply an entry |
 //! | has no space for a snapshot beside its store | continues |
 //!
@@ -18,15 +19,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kvs_engine::{Error, KvStore, Options, Result};
+use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 use openraft::storage::RaftLogStorage as _;
 
 use crate::base::group_id::GroupId;
 use crate::base::tasks::{sleep, timeout};
+use crate::group::recover::apply_rest;
 use crate::peers::hello::{Hello, Lead};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::requests::frontend::Frontend;
+use crate::storage::diverged;
 use crate::storage::local_state::{DIRECTORY, LocalState};
 use crate::storage::log::RaftLog;
 use crate::storage::state::State;
@@ -71,8 +74,11 @@ impl Inspection<'_> {
             }
             Err(error) => (None, None, matches!(error, Error::Corruption { .. })),
         };
-        if (change.is_some() || is_damaged) && self.discard_if_replaceable(group.as_ref(), change.as_deref()).await? {
-            return Ok(None);
+        if (change.is_some() || is_damaged) && self.is_replaceable(group.as_ref(), change.as_deref()).await {
+            if self.local.diverged.is_set() {
+                self.set_aside(opened.ok().filter(|_| !is_damaged)).await?;
+            }
+            return self.discard(change.as_deref()).map(|()| None);
         }
         change.map_or(opened.map(Some), |change| Err(self.advice(&change)))
     }
@@ -88,8 +94,22 @@ impl Inspection<'_> {
             group_of(&KvStore::open_to_read(directory, options.clone()).ok()?).ok()?
         });
         let change = format!("its {DIRECTORY}/{damage}");
-        let is_discarded = self.discard_if_replaceable(group.as_ref(), Some(&change)).await?;
-        if is_discarded { Ok(()) } else { Err(self.advice(&change)) }
+        let may_discard = !self.local.diverged.is_set() && self.is_replaceable(group.as_ref(), Some(&change)).await;
+        if may_discard { self.discard(Some(&change)) } else { Err(self.advice(&change)) }
+    }
+
+    /// Keeps the store where no rebuild deletes it. An intact store first gets the rest of its log.
+    async fn set_aside(&self, intact: Option<Frontend>) -> Result<()> {
+        if let Some(Frontend { store, log, .. }) = intact {
+            let log = RaftLog::new(log, Arc::clone(self.local), Arc::default());
+            apply_rest(log, Arc::clone(&store)).await.map_err(|error| self.failed(error))?;
+            store.get().close()?;
+        }
+        let (raft, metadata) = (self.data.join(DIRECTORY), self.local.metadata());
+        let store = metadata.store.map_or_else(|| self.data.to_owned(), |name| raft.join(name));
+        let aside = diverged::set_aside(&store, &raft, metadata.node).map_err(|error| self.failed(error))?;
+        tracing::error!("this member has set its data aside: {}", diverged::advice(&aside));
+        Ok(())
     }
 
     /// Says how the member differs from what it was, if it does.
@@ -98,6 +118,9 @@ impl Inspection<'_> {
         let state = State::open(Arc::clone(store), Arc::clone(leadership))?;
         RaftLog::new(log.clone(), Arc::clone(self.local), Arc::clone(leadership)).get_log_state().await?;
         let (metadata, members) = (self.local.metadata(), state.membership());
+        if self.local.diverged.is_set() {
+            return Ok(Some("it has acknowledged writes that its last leader lacked".to_owned()));
+        }
         // The only member of a group can't be confused with another one.
         let is_alone = members.nodes().count() == 1 && self.own.members.len() == 1;
         if let Some(at) = members.get_node(&metadata.node).filter(|at| at.addr != self.own.address && !is_alone) {
@@ -111,9 +134,8 @@ impl Inspection<'_> {
         Ok(is_outdated.then(|| "it lacks writes that this member has acknowledged".to_owned()))
     }
 
-    /// Discards the member's data and node id, if the other members can replace the data. Returns whether it did. This
-    /// function only rewrites `member.json`.
-    async fn discard_if_replaceable(&self, group: Option<&GroupId>, cause: Option<&str>) -> Result<bool> {
+    /// Waits for the other members, and returns whether they can replace the data.
+    async fn is_replaceable(&self, group: Option<&GroupId>, cause: Option<&str>) -> bool {
         let is_replaceable = async {
             while !others_have_everything(&self.reliable_members(cause).await, self.local.metadata().node, group) {
                 sleep(CHECK_INTERVAL).await;
@@ -124,11 +146,17 @@ impl Inspection<'_> {
                 cause,
                 "this member keeps its data, because the other members have no majority with intact data"
             );
-            return Ok(false);
+            return false;
         }
-        tracing::warn!(cause, "this member deletes its data, and gets a copy of the store from the leader");
-        self.local.leave_group(Some(random_store_name()), None).map_err(|error| self.failed(error))?;
-        Ok(true)
+        true
+    }
+
+    /// Discards the member's data and node id. This function only rewrites `member.json`.
+    fn discard(&self, cause: Option<&str>) -> Result<()> {
+        if !self.local.diverged.is_set() {
+            tracing::warn!(cause, "this member deletes its data, and gets a copy of the store from the leader");
+        }
+        self.local.leave_group(Some(random_store_name()), None).map_err(|error| self.failed(error))
     }
 
     /// The other members that respond. A member without a `change` could still vote, so it counts on no damaged one.

@@ -119,7 +119,7 @@ pub(crate) async fn leave_if_requested(
 
 /// Applies all log entries that the store does not contain yet. This includes entries that are not marked as committed,
 /// because the old leader may have acknowledged them to a client.
-async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
+pub(super) async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
     let mut state = State::open(store, Arc::default())?;
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));
     let mut entries = pin!(log.entries_stream((start, Bound::Unbounded)).await);

@@ -17,8 +17,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::connection::{Connection, unexpected};
 use super::{Request, Response};
+use crate::base::lock::Lock as _;
 use crate::base::platform::blocking;
-use crate::base::tasks::timeout;
+use crate::base::tasks::{sleep, timeout};
 use crate::storage::snapshot::Snapshot;
 use crate::storage::store::{CurrentStore, TemporaryDirectory};
 use crate::storage::types::{Types, Vote};
@@ -54,7 +55,7 @@ pub(super) async fn send_snapshot(
 }
 
 /// Receives the files of a snapshot into a new directory. If they don't fit on the disk, this member stops with a fatal
-/// error, and requests a rebuild if it has an outdated store.
+/// error, and requests a rebuild if it has an outdated store. If it has only data that was set aside, it waits for room.
 pub(crate) async fn receive_files(
     reader: &mut (impl AsyncRead + Send + Unpin),
     files: &[(String, u64)],
@@ -69,10 +70,18 @@ pub(crate) async fn receive_files(
         if store.group().is_some() {
             // A rebuild deletes the outdated store at the next start, and so frees space for the snapshot.
             store.local.request_rebuild();
+        } else if store.local.data_aside.locked().is_some() {
+            if store.local.lack_of_room.locked().replace(cause.clone()).is_none() {
+                tracing::error!(cause, "this member has no room for a copy beside the data that it has set aside");
+            }
+            // The leader reads its whole store for each attempt.
+            sleep(TIMEOUT).await;
+            return Err(error());
         }
         store.local.fail(Error::io("catching up with the leader", error()));
         return Err(error());
     }
+    *store.local.lack_of_room.locked() = None;
     let directory = store.new_directory()?;
     for (name, bytes) in files {
         if name.contains('/') || name.starts_with('.') {

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::group_id::GroupId;
 use crate::base::lock::Lock as _;
 use crate::base::platform::random;
+use crate::storage::diverged;
 use crate::storage::mark::Mark;
 use crate::storage::stalls::Stalls;
 use crate::storage::types::{LogId, Vote};
@@ -140,6 +141,12 @@ pub(crate) struct LocalState {
     pub(crate) is_alone: bool,
     /// Set from the finding of damage until a copy has replaced the data.
     pub(crate) damaged: Mark,
+    /// Set from the finding that the member has [diverged] until it has left its group.
+    pub(crate) diverged: Mark,
+    /// See [`find_data_aside`](Self::find_data_aside). No I/O happens under this lock, or under the next one.
+    pub(crate) data_aside: Mutex<Option<PathBuf>>,
+    /// Why the copy of the store does not fit beside that data.
+    pub(crate) lack_of_room: Mutex<Option<String>>,
     /// Has a further reference for each snapshot that lies beside the store.
     incoming: Arc<()>,
 }
@@ -151,6 +158,9 @@ impl LocalState {
         let metadata = Mutex::new(metadata.unwrap_or_else(|| Metadata { node: random(), ..Metadata::default() }));
         Self {
             is_alone: false,
+            diverged: Mark::read(&directory, "DIVERGED"),
+            data_aside: Mutex::default(),
+            lack_of_room: Mutex::default(),
             damaged: Mark::read(&directory, "DAMAGED"),
             directory,
             metadata,
@@ -262,6 +272,22 @@ impl LocalState {
         let cause = "it lacks writes that this member has acknowledged, so it is probably an older copy; start the \
                      server again, and it gets a new copy from the leader";
         self.fail(Error::io(data.display().to_string(), io::Error::other(cause)));
+    }
+
+    /// Sets the fatal error, and records that the member has applied entries that its leader lacks.
+    pub(crate) fn fail_as_diverged(&self, data: &Path) {
+        if let Err(error) = self.diverged.set(true) {
+            tracing::error!(%error, "can't record that this member must set its data aside");
+        }
+        let cause = "it has acknowledged writes that the leader lacks, so another member has probably returned with an \
+                     old disk; start the server again, and it sets its data aside and gets a new copy";
+        self.fail(Error::io(data.display().to_string(), io::Error::other(cause)));
+    }
+
+    /// Searches the disk for data that was set aside, and updates `data_aside`.
+    pub(crate) fn find_data_aside(&self) {
+        let found = diverged::find(&self.directory);
+        *self.data_aside.locked() = found;
     }
 
     /// Calls [`fail`](Self::fail) if a read from the store or the log reports corruption. Returns `result` unchanged.
