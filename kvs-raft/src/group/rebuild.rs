@@ -66,7 +66,8 @@ impl Inspection<'_> {
                 let change = self.find_change(frontend, lead).await;
                 // Finding damage requests a rebuild.
                 let is_damaged = self.local.metadata().needs_rebuild;
-                let change = change.or_else(|error| if is_damaged { Ok(None) } else { Err(self.failed(error)) })?;
+                let failed = |error| self.local.failure().cloned().unwrap_or_else(|| self.failed(error));
+                let change = change.or_else(|error| if is_damaged { Ok(None) } else { Err(failed(error)) })?;
                 // Users compare the last entries to choose a member for `recover`.
                 let (term, index) = frontend.leadership.last_entry().unwrap_or_default();
                 let change = change.map(|change| format!("{change}; its last entry is [{term}, {index}]"));
