@@ -211,9 +211,18 @@ groups:
     labels:
       severity: critical
     annotations:
-      description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} found a record with a wrong checksum, or a log file that compaction can''t read.'
+      description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} found a record with a wrong checksum, or a log file that can''t be read.'
       runbook_url: docs/runbooks.md#kvscorruption
       summary: An acknowledged record is damaged on disk.
+  - alert: KvsMembersDamaged
+    expr: max by (cluster, namespace, kvsstore) (kvs_replication_damaged_members) > 1
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      description: Several members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have damaged data, so none gets a new copy automatically. Writes of the damaged keys can stop the store.
+      runbook_url: docs/runbooks.md#kvsmembersdamaged
+      summary: Several members of a replicated store have damaged data.
   - alert: KvsInternalErrors
     expr: sum by (cluster, namespace, kvsstore, pod, instance) (increase(kvs_request_errors_total{code="internal"}[15m])) > 0
     labels:
