@@ -415,6 +415,27 @@ fn a_damaged_base_leads_to_the_one_before_it() {
 }
 
 #[test]
+fn the_archive_continues_after_a_repair() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    server.succeed("set damaged first-value");
+    server.succeed("set intact value");
+    let before = (moment(), content(&server));
+    scene.wait_until_archived();
+    drop((archiver, server));
+    kvs_testing::flip_a_bit(&scene.path("data"), "first-value");
+    scene.run("kvs-server repair --replace --data-dir data");
+    assert!(scene.path("data.damaged").exists());
+
+    let server = scene.member("data");
+    server.succeed("set later value");
+    let _archiver = scene.archive(&server, "1d");
+    assert_eq!(scene.restored("latest"), content(&server));
+    assert_eq!(scene.restored(&before.0), before.1);
+}
+
+#[test]
 fn the_archiver_goes_on_without_the_member_that_it_was_given() {
     let group = Group::of(3);
     let scene = Scene::new(None);

@@ -1,13 +1,11 @@
-//! The building blocks of faults: threads that send requests, suspend a process or fill a volume, and functions that
-//! corrupt a data file.
+//! The building blocks of faults: threads that send requests, suspend a process or fill a volume.
 //!
 //! Invariant: dropping an effect stops its background work.
 
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpStream;
-use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -125,21 +123,4 @@ impl Drop for Filling {
     fn drop(&mut self) {
         self.0.store(true, Ordering::SeqCst);
     }
-}
-
-/// Searches the files of `directory` for `bytes`, and flips one bit in the first match.
-pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        if !path.is_file() {
-            continue;
-        }
-        let content = fs::read(&path).unwrap();
-        if let Some(place) = content.windows(bytes.len()).position(|window| window == bytes) {
-            let file = fs::File::options().write(true).open(&path).unwrap();
-            file.write_all_at(&[content[place] ^ 1], place as u64).unwrap();
-            return file.sync_all().unwrap();
-        }
-    }
-    panic!("no file in {} contains the bytes", directory.display());
 }

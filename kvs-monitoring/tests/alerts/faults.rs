@@ -10,11 +10,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kvs_load::{Group, Wire};
+use kvs_testing::flip_a_bit;
 use kvs_torture::LoopMount;
 use rustix::process::Signal;
 
 use super::clients::CLIENTS;
-use super::effects::{Filling, Hiccups, fill_volume, flip_a_bit, overwrite, paced_sets};
+use super::effects::{Filling, Hiccups, fill_volume, overwrite, paced_sets};
 use super::panicking;
 use crate::support::{Background, Server, certificate};
 
@@ -166,7 +167,7 @@ const SERVERS: &[Fault] = &[
             // does not replay that record.
             server.signal(Signal::TERM);
             server.wait();
-            flip_a_bit(&server.directory().join("data"), b"<7>vvvv");
+            flip_a_bit(&server.directory().join("data"), "<7>vvvv");
             server.run();
             let response = server.ask("{\"get\":{\"key\":\"k7\"}}\n").unwrap();
             assert!(response.contains("corruption"), "{response}");

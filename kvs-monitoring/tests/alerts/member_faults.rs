@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use super::effects::{Insisting, fill_volume, flip_a_bit, overwrite};
+use kvs_testing::flip_a_bit;
+
+use super::effects::{Insisting, fill_volume, overwrite};
 use super::faults::{Fault, heal, named, plain};
 use crate::support::until;
 
@@ -38,7 +40,7 @@ const MEMBERS: &[Fault] = &[
             server.ask("{\"set\":{\"key\":\"k\",\"value\":\"a value that gets damaged\"}}\n").unwrap();
             // Later writes move the value from the write buffer to the file.
             overwrite(server, 1);
-            flip_a_bit(server.data(), b"gets damaged");
+            flip_a_bit(server.data(), "gets damaged");
             let response = server.ask("{\"get\":{\"key\":\"k\"}}\n").unwrap_or_default();
             assert!(!response.contains("\"ok\""), "{response}");
             server.wait();

@@ -1,4 +1,4 @@
-//! Tests the alerts of replicated stores with three servers. The test moves the clock of one server, pauses it, and
+//! Tests the alerts of replicated stores with three servers. One test moves the clock of one server, pauses it, and
 //! kills another.
 
 use kvs_load::{Group, Wire};
@@ -57,4 +57,27 @@ fn failed_members_raise_the_replication_alerts() {
     let mut alerts = REPLICATION_ALERTS.to_vec();
     alerts.push("KvsNotReady");
     until("the alerts resolve", || (!alerts.iter().any(|name| is_firing(name))).then_some(()));
+}
+
+#[test]
+#[ignore = "needs Prometheus"]
+fn the_intact_member_raises_the_alert_about_two_damaged_ones() {
+    let directory = tempdir().unwrap();
+    let [intact, running, mut restarted] = Server::group("damaged", None, &[]);
+    let prometheus = Prometheus::start(directory.path(), &[intact.target()], &rule_file(SCALE)).unwrap();
+    // After the long value, a stop leaves a checkpoint, so the next start does not read the damaged record.
+    for (key, value) in [("damaged", "gets damaged"), ("long", &"v".repeat(2 << 20)), ("last", "v")] {
+        let set = format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"{value}\"}}}}\n");
+        until("a write succeeds", || intact.ask(&set).ok().filter(|response| response.contains("\"ok\"")));
+    }
+    for member in [&running, &restarted] {
+        until("the member has all writes", || member.ask("{\"count\":{}}\n").ok().filter(|it| it.contains("\"ok\"")));
+        kvs_testing::flip_a_bit(member.data(), "gets damaged");
+    }
+    restarted.signal(Signal::TERM);
+    restarted.wait();
+    restarted.run();
+    until("the alert fires", || {
+        prometheus.api.firing().unwrap().into_iter().find(|alert| alert.label("alertname") == "KvsMembersDamaged")
+    });
 }

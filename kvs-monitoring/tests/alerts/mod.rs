@@ -55,7 +55,8 @@ const NON_SERVER_ALERTS: [&str; 14] = [
     "KvsBackupLate",
 ];
 /// Alerts of replicated stores. members.rs tests them.
-const REPLICATION_ALERTS: [&str; 4] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind", "KvsClocksDiffer"];
+const REPLICATION_ALERTS: [&str; 5] =
+    ["KvsMembersDamaged", "KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind", "KvsClocksDiffer"];
 /// Alerts of stores with shards. shards.rs tests them.
 const SHARD_ALERTS: [&str; 2] = ["KvsSlotsWithoutOwner", "KvsShardMoveStuck"];
 /// Alerts of stores with an archive. archive.rs tests them.

@@ -25,7 +25,7 @@ const WRITES: usize = 2_000;
 const REFILLS: usize = 10;
 
 /// Mounts a new file system, and makes `path` a symbolic link to its data directory.
-fn disk_for(path: &Path) -> LoopMount {
+pub(super) fn disk_for(path: &Path) -> LoopMount {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, DISK_MIB).unwrap();
     let data = disk.directory().join("data");
     std::fs::create_dir(&data).unwrap();

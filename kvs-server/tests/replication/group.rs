@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::replication::native;
 use crate::replication::network::Network;
-use crate::support::{Process, try_http_get, until};
+use crate::support::{Process, output, try_http_get, until};
 
 pub(crate) const MEMBERS: usize = 3;
 /// A member counts as caught up if it lags by at most this many entries. The lag is rarely zero, because clients keep
@@ -205,6 +205,26 @@ impl Members {
 
     pub(crate) fn status(&self, number: usize) -> Value {
         serde_json::from_str::<Value>(&self.admin(number, "/status").1).unwrap()["replication"].clone()
+    }
+
+    /// The warnings in the status of a member, as one text.
+    pub(crate) fn warnings(&self, number: usize) -> String {
+        self.status(number)["warnings"].to_string()
+    }
+
+    /// Runs a command of the server on a member's data directory. Returns the exit code and all output.
+    pub(crate) fn run_on_data(&self, number: usize, arguments: &[&str]) -> (Option<i32>, String) {
+        let mut command = kvs_testing::clean_command(&self.program);
+        let (code, out, errors) =
+            output(command.current_dir(&self.directory).args(arguments).arg("--data-dir").arg(self.data(number)));
+        (code, out + &errors)
+    }
+
+    /// Waits until a member exits for this cause, and starts it again, as a service manager would.
+    pub(crate) fn restart_after_exit(&self, number: usize, cause: &str) {
+        let (status, log) = self.take(number).wait();
+        assert!(status.code() == Some(74) && log.contains(cause), "{status}: {log}");
+        self.start_one(number);
     }
 
     /// The highest term of the running members. It grows with each election.

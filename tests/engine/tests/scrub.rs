@@ -10,7 +10,7 @@ use kvs_engine::{Clock, KvStore, KvsEngine as _, Options};
 use crate::support::{open_with, tiny, wait_until};
 
 /// An offset in the first record of a segment.
-const FIRST_RECORD: usize = 150;
+const FIRST_RECORD: u64 = 150;
 
 fn scrubbing(interval: Duration) -> Options {
     Options { scrub_interval: Some(interval), ..tiny() }

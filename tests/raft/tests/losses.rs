@@ -95,12 +95,18 @@ fn a_damaged_leader_sends_no_snapshot_to_a_new_member() {
     damage(&members.data(0));
     fs::remove_dir_all(members.data(1)).unwrap();
     members.open(1);
-    // On a busy machine, the third member may become the leader before the snapshot transfer begins.
-    wait_for("the leader reads its store", || members.store(0).fatal().is_some() || members.store(1).is_ready());
-    if members.store(1).stats().keys > 0 {
-        assert_eq!(retry(|| members.store(1).scan(&Default::default())).entries[0].value.as_deref(), Some(VALUE));
-    }
-    assert_eq!(members.store(1).fatal(), None);
+    // The new member needs the vote of the damaged one, and a copy from the third one.
+    wait_for("the new member is ready", || members.store(1).is_ready());
+    assert_eq!(
+        retry(|| members.store(1).scan(&Default::default()))
+            .entries
+            .iter()
+            .filter(|it| it.value.as_deref() == Some(VALUE))
+            .count(),
+        1
+    );
+    // These members have no scrub, like an older version, so the damaged one keeps its data.
+    assert_eq!([0, 1].map(|number| members.store(number).fatal()), [None, None]);
 }
 
 #[test]

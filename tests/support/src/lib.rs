@@ -6,6 +6,7 @@
 
 mod before_each;
 mod budget;
+mod damage;
 mod group;
 pub mod history;
 mod hooked;
@@ -22,6 +23,7 @@ mod waiting;
 
 pub use before_each::BeforeEach;
 pub use budget::take_permit;
+pub use damage::flip_a_bit;
 pub use group::{Group, Timers};
 pub use hooked::Hooked;
 pub use network::{free_address, http_get, try_http_get};
