@@ -29,19 +29,23 @@ pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 /// The writes of a batch, at most one for each key, encoded as JSON and split into lines.
 pub(super) struct EncodedBatch<'a> {
     pub(super) writes: &'a [Write<'a>],
-    /// The JSON of each write.
-    pub(super) elements: Vec<Vec<u8>>,
+    /// The length of the JSON of each write.
+    pub(super) element_bytes: Vec<usize>,
     pub(super) lines: Vec<Range<usize>>,
     pub(super) payloads: Vec<Vec<u8>>,
     pub(super) purpose: Purpose,
 }
 
 impl<'a> EncodedBatch<'a> {
+    /// Encodes one line at a time, so that a large batch is in memory only once.
     pub(super) fn of(writes: &'a [Write<'a>], hashes: &[KeyHash], purpose: Purpose) -> Self {
-        let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
-        let lines = lines_of(&elements, hashes);
-        let payloads = lines.iter().map(|line| record::join(&elements[line.clone()])).collect();
-        Self { writes, elements, lines, payloads, purpose }
+        let (mut element_bytes, mut lines, mut payloads) = (Vec::with_capacity(writes.len()), Vec::new(), Vec::new());
+        split_into_lines(writes.iter().map(|write| record::encode(*write)), hashes, |line, elements| {
+            element_bytes.extend(elements.iter().map(Vec::len));
+            lines.push(line);
+            payloads.push(record::join(elements));
+        });
+        Self { writes, element_bytes, lines, payloads, purpose }
     }
 }
 
@@ -91,25 +95,35 @@ pub(super) fn last_of_each_key(mutations: &[Mutation]) -> Vec<&Mutation> {
     mutations.iter().enumerate().filter(is_last).map(|(_, mutation)| mutation).collect()
 }
 
-/// Splits the elements into lines; returns the range of elements of each line.
-fn lines_of(elements: &[Vec<u8>], hashes: &[KeyHash]) -> Vec<Range<usize>> {
-    let mut lines = Vec::new();
-    let (mut start, mut bytes) = (0, 0);
-    for place in 0..elements.len() {
-        let full = bytes >= LINE_BYTES || bytes > 0 && bytes + elements[place].len() > LINE_BYTES * 2;
+/// Passes the range and the elements of each line to `add_line`.
+fn split_into_lines(
+    elements: impl Iterator<Item = Vec<u8>>,
+    hashes: &[KeyHash],
+    mut add_line: impl FnMut(Range<usize>, &[Vec<u8>]),
+) {
+    let (mut line, mut start, mut bytes) = (Vec::new(), 0, 0);
+    for (place, element) in elements.enumerate() {
+        let full = bytes >= LINE_BYTES || bytes > 0 && bytes + element.len() > LINE_BYTES * 2;
         if full || hashes[start..place].iter().any(|hash| hash.in_first_space() == hashes[place].in_first_space()) {
-            lines.push(start..place);
+            add_line(start..place, &line);
+            line.clear();
             (start, bytes) = (place, 0);
         }
-        bytes += elements[place].len();
+        bytes += element.len();
+        line.push(element);
     }
-    lines.push(start..elements.len());
-    lines
+    add_line(start..hashes.len(), &line);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn lines_of(elements: &[Vec<u8>], hashes: &[KeyHash]) -> Vec<Range<usize>> {
+        let mut lines = Vec::new();
+        split_into_lines(elements.iter().cloned(), hashes, |line, _| lines.push(line));
+        lines
+    }
 
     #[test]
     fn lines_are_split_by_size_and_at_duplicate_hashes() {

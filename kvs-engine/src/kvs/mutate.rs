@@ -217,7 +217,7 @@ impl Writer {
                 let write = &batch.writes[place];
                 let bytes = match alone {
                     true => placed.bytes,
-                    false => record::counted_bytes(batch.elements[place].len(), Some(sets)),
+                    false => record::counted_bytes(batch.element_bytes[place], Some(sets)),
                 };
                 let new = write.value.map(|_| Location::new(placed.segment.slot(), placed.offset, !alone, bytes));
                 if let Some(at) = write.first_expiry() {

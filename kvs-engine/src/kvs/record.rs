@@ -176,7 +176,9 @@ pub(crate) fn join(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
     if let [alone] = elements {
         return alone.as_ref().to_vec();
     }
-    let mut payload = BEFORE_BATCH.to_vec();
+    let bytes: usize = elements.iter().map(|element| element.as_ref().len() + 1).sum();
+    let mut payload = Vec::with_capacity(BEFORE_BATCH.len() + bytes + AFTER_BATCH.len());
+    payload.extend_from_slice(BEFORE_BATCH);
     for (place, element) in elements.iter().enumerate() {
         if place > 0 {
             payload.push(b',');
