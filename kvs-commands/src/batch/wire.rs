@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kvs_engine::database::DATABASES;
 use kvs_protocol::resp::Version;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::step::Step;
@@ -32,11 +32,12 @@ type Watched = Vec<(Vec<u8>, u64)>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WireBatch<'a> {
+struct WireBatch<'a, S> {
     resp: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     watched: Option<Vec<(Text<'a>, u64)>>,
-    steps: Vec<WireStep<'a>>,
+    /// Only one step at a time is a [`WireStep`], in which a short word takes many times its size.
+    steps: S,
     /// The digest and the source of each script, for a leader that keeps no attachments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     scripts: Vec<(String, Text<'a>)>,
@@ -51,6 +52,26 @@ enum WireStep<'a> {
 
 #[derive(Serialize, Deserialize)]
 struct Text<'a>(#[serde(serialize_with = "kvs_engine::text::serialize", deserialize_with = "owned")] Cow<'a, [u8]>);
+
+/// Writes the items of an iterator as an array.
+struct Sequence<I>(I);
+
+impl<I: Iterator<Item: Serialize> + Clone> Serialize for Sequence<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
+/// A step, and the scope that it names. The step is `None` for an unknown command.
+struct ReadStep(Option<Step>, Option<Scope>);
+
+impl<'de> Deserialize<'de> for ReadStep {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut scope = None;
+        let step = step_of(WireStep::deserialize(deserializer)?, &mut scope);
+        Ok(Self(step, scope))
+    }
+}
 
 fn owned<'a, 'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'a, [u8]>, D::Error> {
     kvs_engine::text::deserialize(deserializer).map(Cow::Owned)
@@ -80,7 +101,7 @@ pub(super) fn encode(
     let batch = WireBatch {
         resp: version.number(),
         watched: watched.map(|watched| watched.iter().map(|(key, version)| (text(key), *version)).collect()),
-        steps: steps.collect(),
+        steps: Sequence(steps),
         scripts: scripts.iter().map(|script| (script.digest().to_owned(), text(script.source()))).collect(),
     };
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
@@ -91,17 +112,24 @@ type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope, Vec<(String,
 
 /// The steps are `None` if a newer member has sent a command that this version does not know.
 pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
-    let WireBatch { resp, watched, steps, scripts } =
+    let WireBatch::<Vec<ReadStep>> { resp, watched, steps, scripts } =
         serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
     let scripts = scripts.into_iter().map(|(digest, Text(source))| (digest, source.into())).collect();
-    let mut scope = Scope::ALL;
-    let step_of = |step| match step {
+    let scope = steps.iter().rev().find_map(|ReadStep(_, scope)| *scope).unwrap_or(Scope::ALL);
+    let steps = steps.into_iter().map(|ReadStep(step, _)| step).collect();
+    let watched =
+        watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
+    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope, scripts))
+}
+
+fn step_of(step: WireStep<'_>, scope: &mut Option<Scope>) -> Option<Step> {
+    match step {
         WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
         WireStep::Command { db, words } => {
             let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
             let words = match &words[..] {
                 [WITHIN, bits, words @ ..] => {
-                    scope = Scope::from_bits(str::from_utf8(bits).ok()?.parse().ok()?);
+                    *scope = Some(Scope::from_bits(str::from_utf8(bits).ok()?.parse().ok()?));
                     words
                 }
                 [ATOMIC, words @ ..] | words => words,
@@ -113,9 +141,5 @@ pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
             let row = hidden.or_else(|| table::find(words).ok())?;
             Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, words)))
         }
-    };
-    let steps = steps.into_iter().map(step_of).collect();
-    let watched =
-        watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
-    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope, scripts))
+    }
 }
