@@ -304,6 +304,7 @@ impl Program for Batch {
         {
             return Ok(wrap(Err(failure)));
         }
+        keys.set_memory_budget(self.scripts.memory_budget);
         if self.has_conflict(keys)? {
             return Ok(to_outcome(Ok(Value::NilArray), self.version));
         }

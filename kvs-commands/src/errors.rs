@@ -1,7 +1,7 @@
 //! Converts the errors of the engine for clients.
 
-use kvs_engine::Error;
 use kvs_engine::lanes::OVERTAKEN;
+use kvs_engine::{Error, MemoryBudget};
 use kvs_protocol::{ErrorCode, WireError};
 
 /// Advice that is appended to the error for a value that is too long.
@@ -11,9 +11,11 @@ pub const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets 
 #[must_use]
 pub fn wire_error(error: &Error) -> WireError {
     let mut message = error.to_string();
-    if matches!(error, Error::TooLarge { what: "value", .. }) {
-        message.push_str(VALUE_LIMIT_ADVICE);
-    }
+    message.push_str(match error {
+        Error::TooLarge { what: "value", .. } => VALUE_LIMIT_ADVICE,
+        Error::TooLarge { what: MemoryBudget::NAME, .. } => "; send it in parts, or raise the server's memory limit",
+        _ => "",
+    });
     WireError::new(code_of(error), message)
 }
 

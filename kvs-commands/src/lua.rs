@@ -32,6 +32,7 @@ mod tests;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use kvs_engine::MemoryBudget;
 use kvs_engine::limits::ProgramLimits;
 
 use self::cache::Cache;
@@ -51,6 +52,7 @@ pub struct Scripts {
     idle: Mutex<Option<State>>,
     time_limit: Duration,
     program_limits: ProgramLimits,
+    pub(crate) memory_budget: Option<MemoryBudget>,
     pub(crate) shards: OnceLock<Arc<Shards>>,
     pub(crate) accounts: Accounts,
     pub(crate) turns: Turns,
@@ -83,11 +85,19 @@ impl Scripts {
             idle: Mutex::default(),
             time_limit,
             program_limits,
+            memory_budget: None,
             shards: OnceLock::new(),
             accounts: Accounts::default(),
             turns: Turns::default(),
             callees: Callees::default(),
         }
+    }
+
+    /// Refuses each command, transaction and script whose changes exceed this budget.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_memory_budget(self, budget: MemoryBudget) -> Self {
+        Self { memory_budget: Some(budget), ..self }
     }
 
     /// Keeps scripts and transactions in one slot from now on, or counts those that leave it.

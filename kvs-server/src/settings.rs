@@ -308,7 +308,8 @@ impl Settings {
 
     /// An empty cache of scripts, with the limits of Redis requests.
     pub(crate) fn scripts(&self) -> Arc<Scripts> {
-        Arc::new(Scripts::with_limits(self.script_time(), self.program_limits()))
+        let budget = programs::memory_budget(self.replication.is_some());
+        Arc::new(Scripts::with_limits(self.script_time(), self.program_limits()).with_memory_budget(budget))
     }
 
     /// The options to open the engine with.

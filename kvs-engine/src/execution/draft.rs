@@ -11,6 +11,7 @@
 mod changes;
 mod content;
 mod decimal;
+mod memory;
 mod operations;
 mod seal;
 mod source;
@@ -26,6 +27,7 @@ use siphasher::sip::SipHasher13;
 use changes::Changes;
 pub(crate) use content::{Collection, Content, ContentChange};
 pub use decimal::sum as decimal_sum;
+pub use memory::{Footprint, MemoryBudget};
 pub use seal::CacheUpdate;
 pub(crate) use seal::Sealed;
 pub use source::{Change, Held, KeyPage, KnownSource, Listed, Paged, Source};
@@ -40,6 +42,7 @@ use crate::interface::database::{is_internal, split};
 use crate::interface::kind::{Kind, WRONG_TYPE};
 use crate::interface::limits::{Limits, ProgramLimits, check};
 use crate::interface::reserve_share::ReserveShare;
+use crate::interface::text::added_bytes;
 use crate::pages::head::node::Node;
 use crate::pages::head::{Head, page_key, parse_head, parse_page, without_journal};
 use crate::pages::node_cache::NodeCache;
@@ -122,6 +125,9 @@ pub(crate) struct Request {
     /// Why the changes must not be stored.
     failure: Option<Error>,
     limits: ProgramLimits,
+    budget: Option<MemoryBudget>,
+    /// Whether the request has ended over its budget. Even its removals of expired keys are then not stored.
+    is_over_budget: bool,
     /// The memory of the elements that the running command has loaded, in bytes.
     result_bytes: usize,
 }
@@ -142,7 +148,7 @@ impl Request {
     }
 
     fn check(&self) -> Result<()> {
-        self.failure.clone().filter(|_| self.has_effect()).map_or(Ok(()), Err)
+        self.failure.clone().filter(|_| self.has_effect() || self.is_over_budget).map_or(Ok(()), Err)
     }
 }
 
@@ -216,6 +222,12 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn set_program_limits(&mut self, limits: ProgramLimits) {
         self.request.limits = limits;
+    }
+
+    /// Limits the memory for the changes and messages of the running request.
+    #[doc(hidden)]
+    pub fn set_memory_budget(&mut self, budget: Option<MemoryBudget>) {
+        self.request.budget = budget;
     }
 
     /// Counts the memory of an element before it is loaded.
@@ -416,7 +428,7 @@ impl<'a> Draft<'a> {
     /// Removes a key of any type; returns whether it existed.
     ///
     /// # Errors
-    /// The errors of the [`Source`].
+    /// The errors of the [`Source`], and [`Error::TooLarge`] beyond the [budget](Self::set_memory_budget).
     pub fn remove(&mut self, key: &[u8]) -> Result<bool> {
         let Some(old) = self.peek(key)? else { return Ok(false) };
         if old.kind != Kind::String
@@ -425,7 +437,7 @@ impl<'a> Draft<'a> {
             self.discard(&old);
         }
         self.store(key.to_vec(), None);
-        Ok(true)
+        self.check_memory(&self.footprint()).map(|()| true)
     }
 
     /// Publishes a message once the changes of the draft are durable.
@@ -434,14 +446,39 @@ impl<'a> Draft<'a> {
         self.request.messages.push((channel, payload));
     }
 
-    /// Checks that the changes are within their limit, which always allows one key and one value.
+    /// Checks that the changes are within their limit, which always allows one key and one value, and within the
+    /// [budget](Self::set_memory_budget).
     ///
     /// # Errors
     /// [`Error::TooLarge`]. The draft's changes are then never stored.
     pub fn check_size(&mut self) -> Result<()> {
         let limit_bytes = self.request.limits.change_bytes.max(self.limits.key_bytes + self.limits.value_bytes);
         let checked = check("batch", self.changes.request_bytes() + self.request.message_bytes, limit_bytes);
-        checked.inspect_err(|error| self.request.failure = Some(error.clone()))
+        checked.inspect_err(|error| self.request.failure = Some(error.clone()))?;
+        self.check_memory(&self.footprint())
+    }
+
+    /// Like [`check_size`](Self::check_size), at the end of a request. It also counts the escapes, if they can matter.
+    pub(crate) fn check_final_size(&mut self) -> Result<()> {
+        let mut footprint = self.footprint();
+        if self.request.budget.is_some_and(|budget| !budget.allows_any_escapes(&footprint)) {
+            let texts = self.request.messages.iter().flat_map(|(channel, payload)| [channel, payload]);
+            footprint.message_escape_bytes = texts.map(|text| added_bytes(text)).sum();
+            footprint.change_escape_bytes = self.changes.request_escape_bytes();
+            self.check_memory(&footprint).inspect_err(|_| self.request.is_over_budget = true)?;
+        }
+        self.check_size()
+    }
+
+    fn footprint(&self) -> Footprint {
+        let Request { messages, ended_hashes, trims, message_bytes, .. } = &self.request;
+        let messages = messages.len() + ended_hashes.len() + trims.len();
+        Footprint { messages, message_bytes: *message_bytes, ..self.changes.footprint() }
+    }
+
+    fn check_memory(&mut self, footprint: &Footprint) -> Result<()> {
+        let Some(budget) = &mut self.request.budget else { return Ok(()) };
+        budget.check(footprint).inspect_err(|error| self.request.failure = Some(error.clone()))
     }
 
     /// Runs `work`, and undoes its changes if it fails.
@@ -574,7 +611,7 @@ impl<'a> Draft<'a> {
             Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
             Some(held) => {
                 self.remove_ended(key, &held);
-                Ok(None)
+                self.check_memory(&self.footprint()).map(|()| None)
             }
             None => Ok(None),
         }
@@ -728,6 +765,18 @@ mod tests {
         let mut draft = Draft::new(&mut source, Limits::default(), 1);
         assert!(draft.remove(b"key").unwrap() && draft.atomically(|draft| draft.get(b"damaged")).is_err());
         assert!(matches!(draft.finish(), Err(Error::Corruption { .. })));
+    }
+
+    #[test]
+    fn a_read_removes_no_more_expired_keys_than_its_budget_allows() {
+        let removed = [3, 4].map(|count| {
+            let mut source = |_: &[u8], wants_value| long_values(b"expired", wants_value);
+            let mut draft = Draft::new(&mut source, Limits::default(), 1);
+            draft.set_memory_budget(Some(MemoryBudget::new(|it| 100 * it.removals, 100, || 300)));
+            assert_eq!((0..count).all(|key| draft.peek(&[key]).is_ok()), draft.check_final_size().is_ok());
+            draft.finish().ok().map(|effects| effects.changes.len())
+        });
+        assert_eq!(removed, [Some(3), None]);
     }
 
     #[test]

@@ -137,7 +137,7 @@ pub trait Program: Send + Sync + 'static {
 pub fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
     draft.set_program_limits(program.limits());
     let result = program.run(draft);
-    draft.check_size().and(result)
+    draft.check_final_size().and(result)
 }
 
 /// Converts the result of [`Program::to_operation`] to the result of the program.

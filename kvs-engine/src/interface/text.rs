@@ -19,13 +19,23 @@ pub(crate) struct Key(#[serde(with = "self")] pub(crate) Vec<u8>);
 /// Whether long bytes are shorter in base64 than with the escapes of JSON, as an array of small numbers is. Escapes also
 /// take several times as long to write and to read.
 pub(crate) fn prefers_base64(bytes: &[u8]) -> bool {
+    bytes.len() > MAX_SHORT_BYTES && escape_bytes(bytes) > bytes.len() / 3
+}
+
+/// About how many bytes [`serialize`] adds.
+pub(crate) fn added_bytes(bytes: &[u8]) -> usize {
+    if std::str::from_utf8(bytes).is_err() || prefers_base64(bytes) { bytes.len() / 3 } else { escape_bytes(bytes) }
+}
+
+/// About how many bytes the escapes of JSON add.
+pub(crate) fn escape_bytes(bytes: &[u8]) -> usize {
     let added_by = |&byte: &u8| {
         let (is_quoted, is_space) = ((byte == b'"') | (byte == b'\\'), (b'\t'..=b'\r').contains(&byte));
         u8::from(is_quoted | is_space) + 5 * u8::from((byte < b' ') & !is_space)
     };
     // The sum of a chunk fits into a byte, which lets the compiler vectorize it.
     let of_chunk = |chunk: &[u8]| usize::from(chunk.iter().map(added_by).fold(0, u8::wrapping_add));
-    bytes.len() > MAX_SHORT_BYTES && bytes.chunks(48).map(of_chunk).sum::<usize>() > bytes.len() / 3
+    bytes.chunks(48).map(of_chunk).sum()
 }
 
 /// Serializes bytes as a string or as a base64 object.

@@ -16,6 +16,10 @@ use crate::execution::collect::Changes;
 /// which limits the time of a read.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 const MAX_ROUNDS: usize = 1024;
+/// It also waits for this many keys, and for one entry of this size. Applying them takes much memory, which the next
+/// request would count as free before, and as used meanwhile.
+const MAX_KEYS: usize = 32 * 1024;
+const LARGE_ENTRY_BYTES: usize = 8 * 1024 * 1024;
 
 /// The unapplied rounds of one term, oldest first.
 #[derive(Default)]
@@ -23,6 +27,7 @@ pub(crate) struct Overlay {
     term: u64,
     layers: VecDeque<Layer>,
     bytes: usize,
+    keys: usize,
     has_collections: bool,
 }
 
@@ -40,13 +45,15 @@ impl Overlay {
         }
         while let Some(layer) = self.layers.front().filter(|layer| layer.is_applied.load(Ordering::Acquire)) {
             self.bytes -= layer.bytes;
+            self.keys -= layer.changes.len();
             self.layers.pop_front();
         }
     }
 
     /// Adds the effects of a round whose entry has `bytes` bytes. Set `is_applied` when the entry is applied.
     pub(crate) fn push(&mut self, changes: Changes, bytes: usize, is_applied: Arc<AtomicBool>) {
-        if !changes.is_empty() {
+        if !changes.is_empty() || bytes >= LARGE_ENTRY_BYTES {
+            self.keys += changes.len();
             self.bytes += bytes;
             self.has_collections |= changes.values().flatten().any(|held| held.kind != Kind::String);
             self.layers.push_back(Layer { changes, bytes, is_applied });
@@ -77,6 +84,9 @@ impl Overlay {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= MAX_BYTES || self.layers.len() >= MAX_ROUNDS
+        self.bytes >= MAX_BYTES
+            || self.layers.len() >= MAX_ROUNDS
+            || self.keys >= MAX_KEYS
+            || self.layers.back().is_some_and(|layer| layer.bytes >= LARGE_ENTRY_BYTES)
     }
 }

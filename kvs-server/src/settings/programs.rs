@@ -1,9 +1,10 @@
 //! Derives the limits of a Redis request, and the size of the cache of collections, from the memory limit of the server's cgroup.
 
-use std::fs::read_to_string;
-use std::path::Path;
-
 use kvs_engine::limits::{MAX_BATCH_BYTES, ProgramLimits};
+use kvs_engine::{Footprint, MemoryBudget};
+
+use crate::process_memory::free_bytes;
+pub use crate::process_memory::memory_limit;
 
 /// The default of `maxChangeBytes` with enough memory.
 const AMPLE_CHANGE_BYTES: usize = 64 * 1024 * 1024;
@@ -22,26 +23,22 @@ pub(super) fn node_cache_bytes(memory_bytes: usize) -> usize {
     (memory_bytes / 8).min(AMPLE_NODE_CACHE_BYTES)
 }
 
-/// The lowest memory limit of this process's cgroup and its parents, in bytes; very high if there is none.
-#[must_use]
-pub fn memory_limit() -> usize {
-    lowest_limit(&read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup"))
+/// A request may take the free memory, and always a sixteenth of the limit, so that a full server can still remove keys.
+pub(super) fn memory_budget(is_replicated: bool) -> MemoryBudget {
+    MemoryBudget::new(if is_replicated { bytes_on_leader } else { bytes_on_server }, memory_limit() / 16, free_bytes)
 }
 
-/// In a container, `mount` is the container's own cgroup, which is then found as the last parent.
-fn lowest_limit(cgroups: &str, mount: &Path) -> usize {
-    let limit_of = |line: &str| {
-        let (controller, path) = line.split_once(':')?.1.split_once(":/")?;
-        let file = match controller {
-            "" => "memory.max",
-            "memory" => "memory.limit_in_bytes",
-            _ => return None,
-        };
-        let read =
-            |group: &Path| read_to_string(mount.join(controller).join(group).join(file)).ok()?.trim().parse().ok();
-        Path::new(path).ancestors().filter_map(read).min()
-    };
-    cgroups.lines().filter_map(limit_of).min().unwrap_or(usize::MAX)
+/// The peak of memory while a single server stores a request. The factors are measured, and have a margin of about a tenth.
+fn bytes_on_server(it: &Footprint) -> usize {
+    let keys = 560 * it.removals + 690 * it.values + 760 * it.expiring_values + 1_250 * it.collections;
+    keys + 5 * it.change_bytes + 3 * it.change_escape_bytes + 150 * it.messages + 3 * it.message_bytes / 2
+}
+
+/// Like [`bytes_on_server`], for a leader. A follower needs less.
+fn bytes_on_leader(it: &Footprint) -> usize {
+    let keys = 840 * it.removals + 920 * it.values + 1_030 * it.expiring_values + 1_250 * it.collections;
+    let messages = 240 * it.messages + 6 * it.message_bytes + 5 * it.message_escape_bytes;
+    keys + 7 * it.change_bytes + 5 * it.change_escape_bytes + messages
 }
 
 #[cfg(test)]
@@ -53,19 +50,5 @@ mod tests {
         let mebibytes = |memory: usize, is_replicated| limits(None, memory << 20, is_replicated).change_bytes >> 20;
         assert_eq!([64, 256, 4096].map(|memory| mebibytes(memory, false)), [16, 32, 64]);
         assert_eq!([256, 512].map(|memory| mebibytes(memory, true)), [16, 32]);
-    }
-
-    #[test]
-    fn the_limit_of_a_parent_counts_in_both_versions_of_cgroups() {
-        let mount = tempfile::tempdir().unwrap();
-        for (file, limit) in
-            [("a/b/memory.max", "max\n"), ("a/memory.max", "7\n"), ("memory/memory.limit_in_bytes", "9")]
-        {
-            std::fs::create_dir_all(mount.path().join(file).parent().unwrap()).unwrap();
-            std::fs::write(mount.path().join(file), limit).unwrap();
-        }
-        let found =
-            ["0::/a/b", "3:cpu:/a\n4:memory:/outside", "0::/"].map(|cgroups| lowest_limit(cgroups, mount.path()));
-        assert_eq!(found, [7, 9, usize::MAX]);
     }
 }

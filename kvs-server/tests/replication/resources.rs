@@ -1,6 +1,8 @@
 //! Tests a single server and a group under a real memory limit, and on real full volumes.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::process::Command;
+
 use kvs_load::ControlGroup;
 use kvs_torture::{FileSystem, LoopMount};
 use serde_json::json;
@@ -9,7 +11,49 @@ use crate::replication::group::{MEMBERS, Members, poll, server_program};
 use crate::replication::stores::{follower, store_of};
 use crate::support::{Process, Wire, code_of, until};
 use kvs_testing::resp::Reply::{Array, Number};
-use kvs_testing::resp::{self, Client, is_error, ok};
+use kvs_testing::resp::{self, Client, is_error, is_error_with, ok};
+
+/// The command for a server that joins a cgroup first, because it reads its limit at the start.
+fn server_in(group: &ControlGroup) -> Command {
+    let mut command = Command::new("/bin/sh");
+    command.env_clear().args(["-c", r#"echo $$ >"$0" && exec "$@""#]).arg(group.procs_file()).arg(server_program());
+    command
+}
+
+#[test]
+#[ignore = "needs root, for cgroups"]
+fn a_request_whose_changes_would_exceed_the_memory_limit_changes_nothing() {
+    let repeating = |times: u32, words| format!("for n = 1, {times} do redis.pcall({words}) end return 1");
+    for count in [1, MEMBERS] {
+        let limit = |number| ControlGroup::new(&format!("kvs-changes-{number}"), Some(48 << 20)).unwrap();
+        let groups: Vec<ControlGroup> = (0..count).map(limit).collect();
+        // Files on a tmpfs would count as memory.
+        let disks = [(); MEMBERS].map(|()| tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
+        let members = store_of(count, &["--max-script-ms", "60000"]);
+        for (number, group) in groups.iter().enumerate() {
+            std::os::unix::fs::symlink(&disks[number], members.data(number)).unwrap();
+            let mut command = server_in(group);
+            command.args(members.command(number).get_args()).current_dir(&members.directory);
+            *members.processes[number].write().unwrap() = Some(Process::spawn(&mut command));
+        }
+        members.wait_until_ready();
+        let mut client = Client::connect(members.addrs[follower(&members)]);
+        for script in [
+            repeating(100_000, "'SET', n, 1, 'EX', 3600"),
+            repeating(100_000, "'HSET', n, 'field', 1"),
+            repeating(15_000, "'RPUSH', 'list', string.rep('x', 1000)"),
+            // JSON needs six bytes for each of these.
+            repeating(4_000, r"'SET', n, string.rep('\1', 1000)"),
+        ] {
+            let reply = client.ask(&["EVAL", &script, "0"]);
+            assert!(is_error_with(&reply, &["raise the server's memory limit"]), "{script}: {reply:?}");
+            assert_eq!(client.ask(&["DBSIZE"]), Number(0), "{script}");
+        }
+        assert_eq!(client.ask(&["EVAL", &repeating(10_000, "'SET', n, 1"), "0"]), Number(1));
+        assert_eq!(client.ask(&["DBSIZE"]), Number(10_000));
+        assert!(groups.iter().all(|group| group.kills().unwrap() == 0));
+    }
+}
 
 #[test]
 #[ignore = "needs root, for cgroups"]
@@ -42,9 +86,7 @@ fn large_replies_wait_for_memory_instead_of_failing_or_exceeding_the_limit() {
 #[ignore = "needs root, for cgroups"]
 fn the_memory_of_a_script_returns_to_the_kernel_under_a_small_limit() {
     let (group, directory) = (ControlGroup::new("kvs-freed", Some(256 << 20)).unwrap(), tempfile::tempdir().unwrap());
-    // The server reads its limit at the start.
-    let mut command = std::process::Command::new("/bin/sh");
-    command.env_clear().args(["-c", r#"echo $$ >"$0" && exec "$@""#]).arg(group.procs_file()).arg(server_program());
+    let mut command = server_in(&group);
     command.args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--max-script-ms", "40000", "--data-dir"]);
     let server = Process::spawn(command.arg(directory.path()));
     let held_kib = || -> u64 {

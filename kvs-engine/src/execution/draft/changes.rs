@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::content::{Content, ContentChange};
+use super::memory::Footprint;
 use crate::interface::database::is_internal;
+use crate::interface::text::{added_bytes, escape_bytes};
 use crate::pages::head::node::Node;
 use crate::pages::head::page_map::PageMap;
 
@@ -22,6 +24,43 @@ pub(super) struct Version<T = Content> {
     bytes: usize,
     /// The number of savepoints that had begun when it was written.
     written_at: u64,
+}
+
+/// The content of a key or of a page.
+trait Counted {
+    /// The number that counts this content.
+    fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize;
+    /// The bytes that the encoding as JSON adds.
+    fn added_bytes(&self) -> usize;
+}
+
+impl Counted for Content {
+    fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize {
+        match self {
+            Self::Text(held) if held.expires_at.is_some() => &mut footprint.expiring_values,
+            Self::Text(_) => &mut footprint.values,
+            Self::Collection(_) => &mut footprint.collections,
+        }
+    }
+
+    fn added_bytes(&self) -> usize {
+        match self {
+            Self::Text(held) => added_bytes(&held.value),
+            Self::Collection(collection) => added_bytes(&collection.head.to_text()),
+        }
+    }
+}
+
+impl Counted for Arc<Node> {
+    fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize {
+        &mut footprint.values
+    }
+
+    fn added_bytes(&self) -> usize {
+        let mut text = Vec::new();
+        self.write(&mut text);
+        added_bytes(&text)
+    }
 }
 
 /// The changed nodes of one collection. Pages of long items are ordinary keys.
@@ -52,9 +91,10 @@ pub(super) struct Changes {
     latest: u64,
     innermost: u64,
     request: u64,
-    /// The size of all keys and values, and of those that the request has changed, in bytes.
+    /// The size of all keys and values, in bytes.
     bytes: usize,
-    request_bytes: usize,
+    /// What the request has changed.
+    footprint: Footprint,
 }
 
 impl Changes {
@@ -78,7 +118,20 @@ impl Changes {
     }
 
     pub(super) fn request_bytes(&self) -> usize {
-        self.request_bytes
+        self.footprint.change_bytes
+    }
+
+    pub(super) fn footprint(&self) -> Footprint {
+        self.footprint
+    }
+
+    /// The bytes that the encoding as JSON adds to the changes of the request. It reads all of them.
+    pub(super) fn request_escape_bytes(&self) -> usize {
+        let keys = self.keys.iter().filter(|(_, it)| it.written_at >= self.request);
+        let nodes = self.nodes.values().flat_map(Nodes::values).filter(|it| it.written_at >= self.request);
+        keys.map(|(key, version)| escape_bytes(key) + version.content.as_ref().map_or(0, Counted::added_bytes))
+            .chain(nodes.flat_map(|version| &version.content).map(Counted::added_bytes))
+            .sum()
     }
 
     /// The size of the keys and values that were changed in a savepoint, in bytes. Nodes are left out.
@@ -140,7 +193,7 @@ impl Changes {
 
     pub(super) fn begin_request(&mut self) {
         self.begin();
-        (self.request, self.request_bytes) = (self.latest, 0);
+        (self.request, self.footprint) = (self.latest, Footprint::default());
     }
 
     /// The changes of the request in ascending key order, without those of internal keys.
@@ -184,10 +237,15 @@ impl Changes {
     }
 
     /// Adds a version to the sizes, or subtracts it.
-    fn count<T>(&mut self, version: &Version<T>, change: impl Fn(usize, usize) -> usize) {
+    fn count<T: Counted>(&mut self, version: &Version<T>, change: impl Fn(usize, usize) -> usize) {
         self.bytes = change(self.bytes, version.bytes);
         if !precedes(Some(version), self.request) {
-            self.request_bytes = change(self.request_bytes, version.bytes);
+            self.footprint.change_bytes = change(self.footprint.change_bytes, version.bytes);
+            let counter = match &version.content {
+                Some(content) => content.counter(&mut self.footprint),
+                None => &mut self.footprint.removals,
+            };
+            *counter = change(*counter, 1);
         }
     }
 }

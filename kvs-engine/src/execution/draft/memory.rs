@@ -1,0 +1,68 @@
+//! Limits the memory that storing the changes of one request takes. Their size alone does not show it: a key of ten
+//! bytes takes about a kilobyte on its way to the log.
+//!
+//! Invariant: only a running request has a budget. A member applies a committed entry without one.
+
+use crate::error::Result;
+use crate::interface::limits::check;
+
+/// What a request has changed and published so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Footprint {
+    /// The number of removed keys and pages.
+    pub removals: usize,
+    /// The number of stored pages, and of stored strings without a TTL.
+    pub values: usize,
+    /// The number of stored strings with a TTL.
+    pub expiring_values: usize,
+    /// The number of changed collections.
+    pub collections: usize,
+    /// The size of these keys, values and pages.
+    pub change_bytes: usize,
+    /// The number of messages.
+    pub messages: usize,
+    /// The size of their channels and payloads.
+    pub message_bytes: usize,
+    /// The bytes that the encoding as JSON adds to the changes. They are counted when the request ends.
+    pub change_escape_bytes: usize,
+    /// The bytes that it adds to the messages.
+    pub message_escape_bytes: usize,
+}
+
+/// The memory that the changes and messages of a request may take.
+#[derive(Debug, Clone, Copy)]
+pub struct MemoryBudget {
+    needed_bytes: fn(&Footprint) -> usize,
+    granted_bytes: usize,
+    /// `None` once `granted_bytes` includes its result.
+    free_bytes: Option<fn() -> usize>,
+}
+
+impl MemoryBudget {
+    /// The name of this limit in [`Error::TooLarge`](crate::Error::TooLarge).
+    pub const NAME: &str = "memory for the batch";
+
+    /// A request may always take `granted_bytes`. If it needs more, it calls `free_bytes` once, and may take that much.
+    #[must_use]
+    pub fn new(needed_bytes: fn(&Footprint) -> usize, granted_bytes: usize, free_bytes: fn() -> usize) -> Self {
+        Self { needed_bytes, granted_bytes, free_bytes: Some(free_bytes) }
+    }
+
+    /// Whether the request fits even if it consists of control characters, to each of which JSON adds five bytes.
+    pub(super) fn allows_any_escapes(&self, footprint: &Footprint) -> bool {
+        let (change_escape_bytes, message_escape_bytes) = (5 * footprint.change_bytes, 5 * footprint.message_bytes);
+        (self.needed_bytes)(&Footprint { change_escape_bytes, message_escape_bytes, ..*footprint })
+            <= self.granted_bytes
+    }
+
+    pub(super) fn check(&mut self, footprint: &Footprint) -> Result<()> {
+        let needed_bytes = (self.needed_bytes)(footprint);
+        if let Some(free_bytes) = self.free_bytes.take_if(|_| needed_bytes > self.granted_bytes) {
+            // The draft already holds one copy.
+            let held_bytes = footprint.change_bytes + footprint.message_bytes;
+            self.granted_bytes = self.granted_bytes.max(free_bytes().saturating_add(held_bytes));
+        }
+        check(Self::NAME, needed_bytes, self.granted_bytes)
+    }
+}
