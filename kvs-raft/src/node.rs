@@ -24,6 +24,7 @@ use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::requests::frontend::Frontend;
 use crate::requests::outbox::Outbox;
+use crate::storage::backlog::Backlog;
 use crate::storage::leadership::MAX_LAG_ENTRIES;
 use crate::storage::local_state::{DIRECTORY, LocalState};
 use crate::storage::log::RaftLog;
@@ -45,10 +46,14 @@ pub(crate) struct Node {
     pub(crate) forwarded: Arc<()>,
     /// For each member, the outbox of its last connection for forwarded requests. Only that connection is valid.
     pub(crate) forwarders: Mutex<BTreeMap<u64, Weak<Outbox>>>,
+    /// On a follower, the entries that wait to be applied.
+    pub(crate) backlog: Mutex<Backlog>,
     /// On the leader, the subscribers of all members.
     pub(crate) subscribers: Arc<SubscriberCounts>,
     /// Held from the start of a round until its entry is appended, and while `subscribers` takes a report.
     pub(crate) round_lock: tokio::sync::Mutex<()>,
+    /// Held during a slow read of another member, so that only one large reply is built at a time.
+    pub(crate) slow_read_lock: tokio::sync::Mutex<()>,
     pub(crate) started_at: Instant,
     /// The number of new terms since the start.
     pub(crate) elections: AtomicU64,
@@ -106,8 +111,10 @@ impl Node {
             network,
             forwarded: Arc::default(),
             forwarders: Mutex::default(),
+            backlog: Mutex::default(),
             subscribers,
             round_lock: tokio::sync::Mutex::default(),
+            slow_read_lock: tokio::sync::Mutex::default(),
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
             requested_term: AtomicU64::new(0),

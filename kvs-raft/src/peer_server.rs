@@ -26,6 +26,7 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncBufRead;
 use tokio::sync::mpsc;
 
+use crate::base::lock::Lock as _;
 use crate::base::platform::{Listener, Stream};
 use crate::base::tasks::{sleep, spawn, timeout};
 use crate::clients::{counting, questions};
@@ -43,10 +44,12 @@ use crate::requests::work::ReadProgram;
 use crate::shards;
 use crate::storage::diverged::contradicts;
 use crate::storage::snapshot::Snapshot;
-use crate::storage::types::{Entry, LogId, Types, Vote, entry_id};
+use crate::storage::types::{LogId, Types, Vote, entry_id};
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
+/// How often a follower with a full backlog checks for room.
+const BACKLOG_CHECK: Duration = Duration::from_millis(1);
 
 /// The responses to one request. Only forwarded requests can have several.
 type Responses = BoxStream<'static, Response>;
@@ -109,10 +112,10 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             Request::Hello { version, .. } => {
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
             }
-            Request::Append(request) => match check_append(&request, node) {
-                Ok(()) => start_here(append(request, Arc::clone(node))),
-                Err(cause) => refuse(cause),
-            },
+            Request::Append(request) => {
+                wait_for_backlog(&request, node).await?;
+                check_append(&request, node).map_or_else(refuse, |()| start_here(append(request, Arc::clone(node))))
+            }
             Request::Vote(request) | Request::PreVote(request)
                 if !request.leadership_transfer && !may_vote_for(node, request.last_log_id.map(entry_id)) =>
             {
@@ -234,11 +237,35 @@ fn hello(lead: Option<&Lead>, receipts_term: Option<u64>, node: &Node) -> Respon
     once(ready(Response::Hello(Box::new(Hello { receipts_term, ..node.hello() })))).boxed()
 }
 
-/// Checks that this member can apply the entries of a request. Once stored, an unknown entry would stop every start.
+/// Delays entries while the backlog is full; heartbeats pass on other connections. Fails when the leader is about to send
+/// the entries again.
+async fn wait_for_backlog(request: &AppendEntriesRequest<Types>, node: &Node) -> io::Result<()> {
+    let must_wait = || {
+        let applied = node.frontend.leadership.applied_index();
+        // A backlog without a committed entry may need this request to shrink.
+        let is_applying =
+            || node.raft.metrics().borrow_watched().local_committed.is_some_and(|it| it.index() > applied);
+        node.backlog.locked().is_full_after(applied) && is_applying()
+    };
+    if request.entries.is_empty() || !must_wait() {
+        return Ok(());
+    }
+    let room = async {
+        while must_wait() {
+            sleep(BACKLOG_CHECK).await;
+        }
+    };
+    timeout(node.own.timing.patience(), room).await
+}
+
+/// Checks that this member can apply the entries of a request, and adds them to the backlog. Once stored, an unknown entry
+/// would stop every start.
 fn check_append(request: &AppendEntriesRequest<Types>, node: &Node) -> Result<(), String> {
-    let is_unknown =
-        |entry: &Entry| matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.check().is_err());
-    if request.entries.iter().any(is_unknown) {
+    let checked = request.entries.iter().try_for_each(|entry| {
+        let EntryPayload::Normal(proposal) = &entry.payload else { return Ok(()) };
+        proposal.check().map(|items| node.backlog.locked().push(entry.log_id.index(), items))
+    });
+    if checked.is_err() {
         let cause = io::Error::other("it has an operation that this version does not know; upgrade this server");
         node.local().fail(Error::io("receiving an entry from the leader", cause));
     }

@@ -7,6 +7,7 @@
 mod archive;
 pub(crate) mod bank;
 mod chance;
+mod cold_reads;
 mod collections;
 mod exactly_once;
 mod follower_reads;

@@ -1,6 +1,7 @@
 //! The log and the state of a member: the form of an entry, the Raft log, the vote, the state machine, the store and its
 //! snapshots. Nothing here uses the network.
 
+pub(crate) mod backlog;
 pub(crate) mod diverged;
 pub(crate) mod element;
 pub(crate) mod entry;

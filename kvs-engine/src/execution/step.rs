@@ -23,7 +23,8 @@ pub(crate) type Applied = (Vec<Result<Outcome>>, Effects);
 
 impl Step {
     /// The keys that the step reads or changes.
-    pub(crate) fn keys(&self) -> Vec<&[u8]> {
+    #[must_use]
+    pub fn keys(&self) -> Vec<&[u8]> {
         match self {
             Self::Operation(operation) => operation.keys(),
             Self::Put(key, _) => vec![key],

@@ -39,6 +39,9 @@ pub(crate) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await?
 }
 
+/// Like [`blocking`], for work that reads from the disk, and does not fsync.
+pub(crate) use blocking as read_disk;
+
 /// Runs a long computation on another thread, so that it does not delay heartbeats.
 pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.expect("the computation does not panic")

@@ -31,7 +31,7 @@ use crate::storage::types::{Callback, Types};
 const QUICK_TIME: Duration = Duration::from_millis(2);
 /// On the Raft thread, a round is discarded after this time. It exceeds a time slice of the kernel, so that a busy
 /// machine discards no quick round.
-const DEADLINE: Duration = Duration::from_millis(10);
+pub(super) const DEADLINE: Duration = Duration::from_millis(10);
 /// On another thread, a round takes no further request after this time, so that a slow script does not delay the results
 /// before it by the scripts behind it.
 const MAX_TIME: Duration = Duration::from_millis(50);

@@ -11,12 +11,14 @@ use std::sync::{Arc, Mutex};
 
 use futures::Stream;
 use kvs_engine::lanes::Lane;
-use kvs_engine::{Complete, Completion, Error, Outcome, Result};
+use kvs_engine::{Complete, Completion, Error, Outcome, Result, Work};
 use tokio::sync::Notify;
 
 use crate::base::lock::Lock as _;
+use crate::base::platform;
 use crate::base::tasks::spawn;
 use crate::execution::confirm::is_confirmed_by;
+use crate::execution::propose::DEADLINE;
 use crate::execution::submit::{decode, read_from_disk};
 use crate::node::Node;
 use crate::peers::{Reads, Response};
@@ -95,13 +97,24 @@ async fn run(reads: Reads, completions: Vec<Completion>, node: Arc<Node>, read_p
     let is_confirmed = is_confirmed_by(&node, follower, term) || node.frontend.is_confirmed().await;
     for (work, completion) in requests.into_iter().zip(completions) {
         match work {
-            Ok(work) if work.is_read_only() => node.frontend.enqueue(work, Origin::Local, completion, is_confirmed),
+            Ok(work) if work.is_read_only() => read(&node, work, completion, is_confirmed).await,
             // In this version, the command writes. It needs a receipt.
             Ok(_) => completion.complete(Err(Error::NoLeader)),
             Err(error) => completion.complete(Err(error)),
         }
     }
     node.frontend.queue.wake();
+}
+
+/// Tries a read on the Raft thread, and repeats a slow one on another thread, as when a collection comes from the disk.
+async fn read(node: &Node, work: Work, completion: Completion, is_confirmed: bool) {
+    if let Some(result) = platform::within(DEADLINE, || node.frontend.try_at_once(&work, &completion, is_confirmed)) {
+        return node.frontend.complete_or_queue(result, work, Origin::Local, completion);
+    }
+    let (_turn, frontend) = (node.slow_read_lock.lock().await, Arc::clone(&node.frontend));
+    let again = move || (frontend.try_at_once(&work, &completion, is_confirmed), work, completion);
+    let (result, work, completion) = platform::compute(again).await;
+    node.frontend.complete_or_queue(result, work, Origin::Local, completion);
 }
 
 impl Results {

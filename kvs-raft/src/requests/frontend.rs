@@ -38,11 +38,33 @@ impl Frontend {
     /// Submits a request. `is_confirmed` means that a [confirmation](Self::confirm) has begun after the request arrived,
     /// and has succeeded. A read then runs at once, if its keys and its lane are idle. All other requests are queued.
     pub(crate) fn enqueue(&self, work: Work, origin: Origin, completion: Completion, is_confirmed: bool) {
+        let result = self.try_at_once(&work, &completion, is_confirmed);
+        self.complete_or_queue(result, work, origin, completion);
+    }
+
+    /// The first step of [`enqueue`](Self::enqueue): the result of a request that needs no round. It can be repeated.
+    pub(crate) fn try_at_once(
+        &self,
+        work: &Work,
+        completion: &Completion,
+        is_confirmed: bool,
+    ) -> Option<Result<Outcome>> {
         if self.store.local.failure().is_some() {
-            return completion.complete(Err(Error::NoLeader));
+            return Some(Err(Error::NoLeader));
         }
         let is_next = || completion.lane().is_none_or(|lane| lane.barriers() == 0) && completion.has_memory();
-        match (is_confirmed && work.is_read_only() && is_next()).then(|| self.read(&work)).flatten() {
+        (is_confirmed && work.is_read_only() && is_next()).then(|| self.read(work)).flatten()
+    }
+
+    /// The second step of [`enqueue`](Self::enqueue).
+    pub(crate) fn complete_or_queue(
+        &self,
+        result: Option<Result<Outcome>>,
+        work: Work,
+        origin: Origin,
+        completion: Completion,
+    ) {
+        match result {
             Some(result) => completion.complete(result),
             None => self.queue.push(work, origin, completion),
         }

@@ -26,6 +26,8 @@ pub(crate) enum Script {
     Sum,
     /// Takes this many milliseconds, and then increments and returns the key `count`. It declares no keys.
     Slow(u64),
+    /// Takes this many milliseconds, and only reads.
+    SlowRead(u64),
     /// Reads a number.
     Read(String),
     /// Sets a key to 1 without reading it, with an expiry.
@@ -107,7 +109,7 @@ impl Program for Script {
     fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
         let keys = match self {
             Self::Transfer(from, to) => vec![ACCOUNTS[*from], ACCOUNTS[*to]],
-            Self::Sum => ACCOUNTS.to_vec(),
+            Self::Sum | Self::SlowRead(_) => ACCOUNTS.to_vec(),
             Self::Read(key) | Self::Write(key, _) | Self::Push(key, _) | Self::Pop(key) | Self::Sweep(key) => {
                 vec![key.as_str()]
             }
@@ -120,7 +122,7 @@ impl Program for Script {
     }
 
     fn is_read_only(&self) -> bool {
-        matches!(self, Self::Sum | Self::Read(_) | Self::Publish(_))
+        matches!(self, Self::Sum | Self::Read(_) | Self::SlowRead(_) | Self::Publish(_))
     }
 
     fn counts_subscribers(&self) -> bool {
@@ -134,6 +136,10 @@ impl Program for Script {
             Self::Slow(milliseconds) => {
                 spend(Duration::from_millis(*milliseconds));
                 add(draft, "count", 1)
+            }
+            Self::SlowRead(milliseconds) => {
+                spend(Duration::from_millis(*milliseconds));
+                Ok(0)
             }
             Self::Read(key) => number(draft, key),
             Self::Write(key, expiry) => draft.put(key.clone().into(), Held::new(b"1".into(), *expiry)).map(|()| 1),

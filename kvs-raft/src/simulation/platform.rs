@@ -65,6 +65,8 @@ struct World {
     loses_results: bool,
     /// The time that all computations have spent.
     spent: Duration,
+    /// See [`set_read_time`].
+    read_times: BTreeMap<String, Duration>,
     /// The process of the running task.
     current: Option<Arc<Process>>,
     listeners: BTreeMap<String, mpsc::UnboundedSender<Stream>>,
@@ -252,6 +254,17 @@ fn delay(added: Duration, usual_us: u64) -> Duration {
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     sleep(delay(conditions().fsync, 2_000)).await;
     work()
+}
+
+pub(crate) async fn read_disk<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    let address = current().map(|process| process.address.clone()).unwrap_or_default();
+    sleep(delay(WORLD.with_borrow(|world| world.read_times.get(&address).copied().unwrap_or_default()), 100)).await;
+    work()
+}
+
+/// Sets how long [`read_disk`] takes on a machine.
+pub(crate) fn set_read_time(address: String, time: Duration) {
+    WORLD.with_borrow_mut(|world| world.read_times.insert(address, time));
 }
 
 /// The result arrives after the time that `work` has [spent](spend).

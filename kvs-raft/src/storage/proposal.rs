@@ -124,12 +124,15 @@ impl Proposal {
         Ok(decoded.map_or_else(|| serde_json::from_str(self.text.get()), Ok)?)
     }
 
-    /// Decodes the batch in advance.
+    /// Decodes the batch in advance, and returns the number of its operations and messages.
     ///
     /// # Errors
     /// As [`batch`](Self::batch).
-    pub(crate) fn check(&self) -> io::Result<()> {
-        self.batch().map(|batch| *self.decoded.locked() = Some(batch))
+    pub(crate) fn check(&self) -> io::Result<usize> {
+        let batch = self.batch()?;
+        let items = batch.operations.len() + batch.messages.len();
+        *self.decoded.locked() = Some(batch);
+        Ok(items)
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -5,7 +5,8 @@
 //! * the changes of some entries and the new `Position` are written to the store atomically, so no entry is applied
 //!   twice or skipped;
 //! * the effect of an entry depends only on the earlier entries, so all members have the same data;
-//! * a full disk delays an entry, but never fails it.
+//! * a full disk delays an entry, but never fails it;
+//! * entries whose old records may have to come from the disk are applied on another thread.
 
 use std::io;
 use std::sync::Arc;
@@ -37,6 +38,8 @@ use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership,
 
 /// A larger entry is applied on another thread, so that it does not delay heartbeats.
 const MAX_QUICK_BYTES: usize = 512 * 1024;
+/// So are entries with more steps, because the store checks only a sample of their keys for records that are not cached.
+const MAX_QUICK_STEPS: usize = 256;
 /// The store takes entries together up to this size and number, and writes each of their keys once.
 const BATCH_BYTES: usize = 128 * 1024;
 const BATCH_ENTRIES: usize = 64;
@@ -151,9 +154,24 @@ impl Write {
     }
 }
 
-/// Applies the first of the entries that follow `before`, at least one. The inner error is a refusal that passes, such as
-/// a full disk.
-fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::Result<Result<Vec<Written>, Error>> {
+/// Entries that the store takes together.
+struct Decoded {
+    steps: Vec<Steps>,
+    /// The position after each entry, its events, and whether it is raw.
+    entries: Vec<(Position, Announced, bool)>,
+}
+
+impl Decoded {
+    /// Whether writing the entries may wait for the disk, because the store reads the old record of each key.
+    fn may_block(&self, store: &KvStore) -> bool {
+        let steps = || self.steps.iter().flat_map(|Steps(steps, ..)| steps);
+        steps().count() > MAX_QUICK_STEPS
+            || store.disk_read_for(&mut steps().flat_map(Step::keys).map(Into::into)).is_some()
+    }
+}
+
+/// Decodes the first of the entries that follow `before`, at least one.
+fn decode(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::Result<Decoded> {
     let (mut all_steps, mut decoded, mut bytes) = (Vec::new(), Vec::new(), 0);
     for entry in entries.iter().take(BATCH_ENTRIES) {
         bytes += proposed_bytes(entry);
@@ -176,12 +194,17 @@ fn write(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::R
             break;
         }
     }
-    let applied = match store.get().apply_entries(all_steps) {
+    Ok(Decoded { steps: all_steps, entries: decoded })
+}
+
+/// Applies entries. The inner error is a refusal that passes, such as a full disk.
+fn write(store: &CurrentStore, Decoded { steps, entries }: Decoded) -> io::Result<Result<Vec<Written>, Error>> {
+    let applied = match store.get().apply_entries(steps) {
         Err(refusal @ (Error::NoSpace | Error::TooManyFiles)) => return Ok(Err(refusal)),
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
     store.ownership.count_keys(|| store.has_keys());
-    let written = decoded.into_iter().zip(applied).map(|((position, announced, is_raw), (results, effects))| {
+    let written = entries.into_iter().zip(applied).map(|((position, announced, is_raw), (results, effects))| {
         store.ownership.track(&effects.changes);
         Written { position, events: announced.into_events(&store.feed, &results, effects), results, is_raw }
     });
@@ -263,11 +286,15 @@ impl State {
         }
         let (position, mut attempts) = (self.position.unwrap_or_default(), Attempts::default());
         loop {
+            let store = Arc::clone(&self.store);
             let written = if proposed_bytes(&entries[0]) > MAX_QUICK_BYTES {
-                let (store, entry) = (Arc::clone(&self.store), entries[0].clone());
-                platform::blocking(move || write(&store, &[entry], position)).await?
+                let entry = entries[0].clone();
+                platform::blocking(move || write(&store, decode(&store, &[entry], position)?)).await?
             } else {
-                write(&self.store, entries, position)?
+                match decode(&store, entries, position)? {
+                    slow if slow.may_block(&store.get()) => platform::read_disk(move || write(&store, slow)).await?,
+                    quick => write(&store, quick)?,
+                }
             };
             match written {
                 Ok(written) => return entries.iter().zip(written).map(|(entry, it)| self.report(entry, it)).collect(),
@@ -432,7 +459,7 @@ mod tests {
             let (directory, mut position) = (tempfile::tempdir().unwrap(), Position::default());
             let (store, mut seen, mut batches) = (open(directory.path()).store, Vec::new(), Vec::new());
             while let Some(next) = entries[seen.len()..].chunks(count).next() {
-                let written = write(&store, next, position).unwrap().unwrap();
+                let written = write(&store, decode(&store, next, position).unwrap()).unwrap().unwrap();
                 position = written.last().unwrap().position;
                 batches.push(written.len());
                 seen.extend(written.into_iter().map(|it| (it.position.index, it.results, it.events)));
