@@ -1,5 +1,6 @@
 //! Manages the group: its founding, its membership, its elections, and the repair of a member. Also reports its state.
 
+mod clocks;
 pub(crate) mod damage;
 pub(crate) mod election;
 pub(crate) mod founding;

@@ -7,6 +7,7 @@
 mod archive;
 pub(crate) mod bank;
 mod chance;
+mod clocks;
 mod cold_reads;
 mod collections;
 mod exactly_once;

@@ -5,6 +5,7 @@
 //! campaign one after another, because a split vote takes long on a slow network.
 //! Each campaign begins with a pre-vote, which changes nothing if the others still have a leader.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use openraft::{Instant as _, RaftMetrics};
 use crate::base::platform::random;
 use crate::base::tasks::{Instant, sleep};
 use crate::base::timing::Timing;
+use crate::group::clocks::wrong_clocks;
 use crate::node::Node;
 use crate::storage::types::{EntryId, Types};
 
@@ -58,13 +60,15 @@ fn random_jitter(timing: Timing) -> Duration {
     timing.round_trip * u32::try_from(random() % 100).expect("the remainder is below 100") / 100
 }
 
-/// How many voters campaign before this one: those with a newer log, because a spare follower lags and can't win, and
-/// then those with a lower node id.
+/// How many voters campaign before this one: those with a right clock, then those with a newer log, because a spare
+/// follower lags and can't win, and then those with a lower node id.
 fn turn(node: &Node, metrics: &RaftMetrics<Types>) -> u32 {
     let (members, own) = (metrics.membership_config.membership(), node.frontend.leadership.last_entry());
     let last_entry = |voter| node.network.last_entry(&members.get_node(&voter)?.addr, voter);
     let others = members.voter_ids().filter(|voter| Some(*voter) != metrics.current_leader);
-    others.map(|voter| u32::from((last_entry(voter).or(own), metrics.id) > (own, voter))).sum()
+    let wrong = wrong_clocks(node);
+    let rank = |voter, last_entry| (!wrong.contains(&voter), last_entry, Reverse(voter));
+    others.map(|voter| u32::from(rank(voter, last_entry(voter).or(own)) > rank(metrics.id, own))).sum()
 }
 
 /// Records whether this leader still has a majority. A leader without one stops its heartbeats. Otherwise the followers

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::base::tasks::{sleep, timeout};
+use crate::group::clocks::wrong_clocks;
 use crate::node::{Node, has_caught_up};
 
 /// How often a leader checks whether its disk is full.
@@ -51,8 +52,8 @@ pub(crate) async fn before_stop(node: &Node) {
     }
 }
 
-/// Selects the next leader: a voter that responds, has caught up and has disk space. Prefers voters that are intact,
-/// and are not being removed from the group.
+/// Selects the next leader: a voter that responds, has caught up and has disk space. Prefers voters with a right clock,
+/// and then those that are intact, and are not being removed from the group.
 pub(super) async fn successor(node: &Node) -> Option<u64> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
@@ -64,5 +65,7 @@ pub(super) async fn successor(node: &Node) -> Option<u64> {
         let stays_in_group = hello.members.contains(address);
         Some(((!hello.is_damaged, stays_in_group), voter))
     });
-    join_all(candidates).await.into_iter().flatten().max().map(|(_, voter)| voter)
+    let (candidates, wrong) = (join_all(candidates).await, wrong_clocks(node));
+    let best = candidates.into_iter().flatten().max_by_key(|&(rank, voter)| (!wrong.contains(&voter), rank, voter));
+    best.map(|(_, voter)| voter)
 }

@@ -14,14 +14,13 @@ use serde::Serialize;
 use crate::base::level::FIRST_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
+use crate::group::clocks::MAX_CLOCK_OFFSET_MS;
 use crate::group::damage;
 use crate::group::status::{MemberStatus, Role, Status, is_voter};
 use crate::node::{Leader, Node};
 use crate::storage::diverged;
 use crate::storage::leadership::MAX_LAG_ENTRIES;
 
-/// A larger difference between the clocks of two machines causes a warning, in milliseconds.
-const MAX_CLOCK_OFFSET_MS: u64 = 1_000;
 /// How often the measurements are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const FOUNDING: &str = "the group is new, and accepts writes when the other members have their copies of the store";

@@ -20,6 +20,7 @@ use openraft::{BasicNode, ChangeMembers};
 
 use crate::base::lock::Lock as _;
 use crate::base::tasks::{sleep, timeout};
+use crate::group::clocks::wrong_clocks;
 use crate::group::founding::{finish_founding, found};
 use crate::group::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
@@ -217,7 +218,10 @@ async fn apply_step(node: &Node, step: Step, members: &Membership) -> Result<(),
         // This leader is being removed. A remaining voter takes over and makes the change, so that writes continue.
         Step::SetVoters(voters)
             if !voters.contains(node.raft.node_id())
-                && let Some(next) = members.voter_ids().find(|voter| voters.contains(voter)) =>
+                && let Some(next) = members
+                    .voter_ids()
+                    .filter(|voter| voters.contains(voter))
+                    .min_by_key(|voter| wrong_clocks(node).contains(voter)) =>
         {
             tracing::info!(next, "another member takes over, because this one leaves the group");
             node.transfer_leader(next).await

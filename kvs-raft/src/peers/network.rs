@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
@@ -108,6 +109,16 @@ impl Network {
         let routes = self.routes.locked();
         let damaged = |route: &Route| route.last_contact().filter(|contact| contact.hello.is_damaged);
         routes.iter().filter_map(|(address, route)| Some((address.clone(), damaged(route)?))).collect()
+    }
+
+    /// The last successful probe of each member that has responded within this time, even if it does not respond now.
+    pub(crate) fn contacts_within(&self, time: Duration) -> Vec<Arc<Contact>> {
+        self.routes
+            .locked()
+            .values()
+            .filter_map(|route| route.last_contact())
+            .filter(|it| it.at.elapsed() < time)
+            .collect()
     }
 
     /// The members whose last probe failed.
