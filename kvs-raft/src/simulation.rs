@@ -10,6 +10,7 @@ mod chance;
 mod clocks;
 mod cold_reads;
 mod collections;
+mod durability;
 mod exactly_once;
 mod follower_reads;
 mod founding;
