@@ -71,8 +71,8 @@ fn space(fields: &Fields) -> [Option<String>; 4] {
         .map(|(field, label)| Some(format!("{label} {}", size(Some(fields.get(field)?.as_f64()?)))))
 }
 
-/// Compactions, and the problems if there are any.
-fn events(fields: &Fields) -> [Option<String>; 5] {
+/// Compactions, the last scrub, and the problems if there are any.
+fn events(fields: &Fields) -> [Option<String>; 6] {
     let count =
         |field: &str, label: &str| Some(format!("{label} {}", fields.get(field)?.as_u64().filter(|count| *count > 0)?));
     let flag = |field: &str, text: &str| (fields.get(field)? == true).then(|| text.to_owned());
@@ -80,6 +80,7 @@ fn events(fields: &Fields) -> [Option<String>; 5] {
         count("compactions", "compactions"),
         flag("compacting", "a compaction runs"),
         count("compactionFailures", "failed compactions"),
+        fields.get("scrubbedAtMs").and_then(Value::as_u64).map(|at| format!("scrubbed {}", Zone::local().plain(at))),
         count("damagedSegments", "damaged files"),
         flag("readOnly", "the volume is full and writes are refused"),
     ]
