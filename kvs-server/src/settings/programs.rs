@@ -31,14 +31,15 @@ pub(super) fn memory_budget(is_replicated: bool) -> MemoryBudget {
 /// The peak of memory while a single server stores a request. The factors are measured, and have a margin of about a tenth.
 fn bytes_on_server(it: &Footprint) -> usize {
     let keys = 560 * it.removals + 690 * it.values + 760 * it.expiring_values + 1_250 * it.collections;
-    keys + 5 * it.change_bytes + 3 * it.change_escape_bytes + 150 * it.messages + 3 * it.message_bytes / 2
+    let messages = 150 * it.messages + 3 * it.message_bytes / 2;
+    keys + 20 * it.elements + 5 * it.change_bytes + 3 * it.change_escape_bytes + messages
 }
 
 /// Like [`bytes_on_server`], for a leader. A follower needs less.
 fn bytes_on_leader(it: &Footprint) -> usize {
     let keys = 840 * it.removals + 920 * it.values + 1_030 * it.expiring_values + 1_250 * it.collections;
     let messages = 240 * it.messages + 6 * it.message_bytes + 5 * it.message_escape_bytes;
-    keys + 7 * it.change_bytes + 5 * it.change_escape_bytes + messages
+    keys + 20 * it.elements + 7 * it.change_bytes + 5 * it.change_escape_bytes + messages
 }
 
 #[cfg(test)]

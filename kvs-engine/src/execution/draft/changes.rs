@@ -30,6 +30,8 @@ pub(super) struct Version<T = Content> {
 trait Counted {
     /// The number that counts this content.
     fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize;
+    /// The number of parsed elements.
+    fn elements(&self) -> usize;
     /// The bytes that the encoding as JSON adds.
     fn added_bytes(&self) -> usize;
 }
@@ -43,6 +45,11 @@ impl Counted for Content {
         }
     }
 
+    fn elements(&self) -> usize {
+        let Self::Collection(collection) = self else { return 0 };
+        collection.head.roots.iter().map(|root| root.len()).sum()
+    }
+
     fn added_bytes(&self) -> usize {
         match self {
             Self::Text(held) => added_bytes(&held.value),
@@ -54,6 +61,10 @@ impl Counted for Content {
 impl Counted for Arc<Node> {
     fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize {
         &mut footprint.values
+    }
+
+    fn elements(&self) -> usize {
+        self.len()
     }
 
     fn added_bytes(&self) -> usize {
@@ -241,6 +252,7 @@ impl Changes {
         self.bytes = change(self.bytes, version.bytes);
         if !precedes(Some(version), self.request) {
             self.footprint.change_bytes = change(self.footprint.change_bytes, version.bytes);
+            self.footprint.elements = change(self.footprint.elements, version.content.as_ref().map_or(0, T::elements));
             let counter = match &version.content {
                 Some(content) => content.counter(&mut self.footprint),
                 None => &mut self.footprint.removals,

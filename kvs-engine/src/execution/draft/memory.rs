@@ -18,6 +18,8 @@ pub struct Footprint {
     pub expiring_values: usize,
     /// The number of changed collections.
     pub collections: usize,
+    /// The number of elements in these collections' changed heads and pages.
+    pub elements: usize,
     /// The size of these keys, values and pages.
     pub change_bytes: usize,
     /// The number of messages.
