@@ -116,7 +116,7 @@ impl Deliveries {
     /// If a pop was refused for its size or for lack of space, returns it without its hold, so that the queue drains.
     pub(super) fn retry(&mut self, number: u64, reply: &Reply) -> Option<Command> {
         let (first, Step::Pop { command, may_retry }) = self.pending.front_mut()? else { return None };
-        let lacks_room = matches!(reply, Reply::Engine(Err(Error::NoSpace { .. } | Error::TooLarge { .. })));
+        let lacks_room = matches!(reply, Reply::Engine(Err(Error::NoSpace | Error::TooLarge { .. })));
         (*first == number && lacks_room && std::mem::take(may_retry)).then(|| command.without_hold())
     }
 
