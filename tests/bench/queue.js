@@ -1,81 +1,102 @@
-// Counts the jobs of BullMQ and Celery that are lost or run twice while leaders are killed: on three members, and
-// on Valkey with a replica and three Sentinels.
+// Counts the jobs of Sidekiq, Celery and BullMQ that are lost or repeated under faults: on three members with and
+// without `redeliver`, and on Valkey with Sentinel. Also measures what the setting costs.
 //
-//   queue.js JOBS    scripts/bench-queue runs it
+//   queue.js JOBS [SCENARIO [SYSTEM]]    scripts/bench-queue runs it, and describes the arguments
 //
-// Each round adds a share of the jobs. When half of them are acknowledged, the leader gets SIGKILL. It starts again
-// after the round, and the next round begins when it has caught up. Both systems fsync before they acknowledge.
+// The run fails if a job is lost with `redeliver`, unless workers were killed. Rates and repeats never fail it.
 "use strict";
 
-const { Queue, Worker } = require("bullmq");
-const { Library } = require("./queues/library");
-const { group, kill, print, run, servers, until, valkey } = require("./queues/servers");
+const assert = require("node:assert");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { workOff } = require("./queues/backlog");
+const { cutOffLeader, freezeLeader, killFollower, killLeader, noFault, restartAll, stopWorkers, vanishWorkers } = require("./queues/faults");
+const { countLosses } = require("./queues/losses");
+const { Network } = require("./queues/network");
+const { HOST, group, print, removeAll, run, whole } = require("./queues/servers");
+const { valkey } = require("./queues/valkey");
 
-const JOBS = Number(process.argv[2]);
-const KILLS = 10;
-// How many jobs are being added at the same time, and how many are being run.
-const CONCURRENCY = 16;
-// A job whose worker never got it returns to the queue when its lock expires, after BullMQ's default of 30 s.
-const RECOVERY = { stalledInterval: 5000, maxStalledCount: KILLS };
+const [JOBS, SCENARIO, SYSTEM] = [Number(process.argv[2]), ...process.argv.slice(3)];
+// With fewer jobs, a round would end before its fault has an effect.
+const MIN_JOBS = 1000;
+const JOBS_PER_FAULT = 500;
+const RATE_ROUNDS = 3;
+const SERVICE_PORT = 4300;
+const PROBE_MS = 1000;
 
-// Each of these functions starts the workers of a library. An application repeats an `add` that failed.
-const libraries = {
-  // The job's id prevents a duplicate.
-  BullMQ(system) {
-    const [runs, connection] = [new Map(), { ...system.connection, retryStrategy: () => 50 }];
-    // Both report each lost connection as an error.
-    const queue = new Queue("jobs", { connection }).on("error", () => {});
-    const work = async ({ data: { number } }) => void runs.set(number, (runs.get(number) ?? 0) + 1);
-    const worker = new Worker("jobs", work, { connection, concurrency: CONCURRENCY, ...RECOVERY }).on("error", () => {});
-    const finish = async () => {
-      await until("the queue is empty", async () => (await queue.getJobCountByTypes("waiting", "active")) === 0);
-      await Promise.all([worker.close(), queue.close()]);
-    };
-    return { runs, finish, producers: CONCURRENCY, add: (number) => queue.add("job", { number }, { jobId: `job-${number}` }) };
-  },
-  // Celery pops with BRPOP. Its three workers begin on different members.
-  Celery(system) {
-    const library = new Library("Celery", system.broker(0));
-    [0, 1, 2].forEach((number) => library.startWorker(system.broker(number)));
-    const finish = () => library.drain().then(() => library.stop());
-    return { runs: library.runs, finish, producers: 1, add: (number) => library.add(number, 0) };
-  },
+const members = { ...group, url: `redis://${HOST}:${SERVICE_PORT}` };
+const SYSTEMS = {
+  redeliver: { ...members, name: "with redeliver", flags: ["--redeliver", "queue:*,schedule,retry,celery*"] },
+  plain: { ...members, name: "without redeliver" },
+  valkey,
 };
 
-async function measure(system, { runs, finish, producers, add }) {
-  const waits = new Map();
-  for (let round = 0; round < KILLS; round += 1) {
-    const leader = await until(`${system.name}: all servers are ready`, () => system.leaderOfAll());
-    const numbers = [...Array(JOBS).keys()].filter((number) => number % KILLS === round);
-    const killAt = waits.size + Math.floor(numbers.length / 2);
-    const producer = async () => {
-      while (numbers.length > 0) {
-        const [number, began] = [numbers.shift(), performance.now()];
-        await until("a job is acknowledged", () => add(number));
-        if (waits.set(number, performance.now() - began).size === killAt) await kill(leader);
-      }
-    };
-    await Promise.all(Array.from({ length: producers }, producer));
-    system.start(leader);
-  }
-  await finish();
+const cycle = (faults, length) => Array.from({ length }, (_, index) => faults[index % faults.length]);
+const EACH_FAULT = [killLeader, killFollower, restartAll, freezeLeader, cutOffLeader];
+const MORE_KILLS = [killLeader, killFollower, killLeader, killFollower, killLeader];
+const SHORT = { jobMs: 20, pauseMs: 20, jobs: JOBS / 10 };
+const LONG = { jobMs: 4000, pauseMs: 600, jobs: JOBS / 100 };
+const SCENARIOS = {
+  servers: { ...SHORT, jobs: JOBS, faults: cycle([...EACH_FAULT, ...MORE_KILLS], Math.max(EACH_FAULT.length, JOBS / JOBS_PER_FAULT)) },
+  vanish: { ...SHORT, faults: cycle([vanishWorkers], 2) },
+  calm: { ...SHORT, faults: [noFault] },
+  "calm-long": { ...LONG, faults: [noFault] },
+  stops: { ...SHORT, faults: cycle([stopWorkers], 3) },
+  "stops-long": { ...LONG, faults: cycle([stopWorkers], 3) },
+};
 
-  const lost = [...waits.keys()].filter((number) => !runs.has(number));
-  const repeated = [...runs.values()].filter((count) => count > 1);
-  const longest = [...waits.values()].reduce((one, other) => Math.max(one, other));
-  return [waits.size, runs.size, lost.length, repeated.length, Math.round(longest)];
+const chosen = (table, choice) => Object.entries(table).filter(([name]) => !choice || name === choice);
+
+// Routes the Service to the members that are ready, or to all if none is.
+async function serve(network) {
+  const isReady = (port) => group.admin(port, "/readyz", { signal: AbortSignal.timeout(PROBE_MS) }).then(({ ok }) => ok, () => false);
+  for (; ; await sleep(PROBE_MS)) {
+    const states = await Promise.all(group.ports.map(isReady));
+    network.route(SERVICE_PORT, group.ports.filter((_, index) => states[index] || !states.includes(true)));
+  }
+}
+
+async function onEmpty(system, measure) {
+  system.startAll();
+  await whole(system);
+  return measure().finally(removeAll);
+}
+
+// Returns the number of jobs that were lost with `redeliver`.
+async function printLosses(network, title, scenario) {
+  let lost = 0;
+  print(title, ["acknowledged", "lost", "lost running", "repeated", "longest add, ms"]);
+  for (const [, system] of chosen(SYSTEMS, SYSTEM)) {
+    for (const library of await onEmpty(system, () => countLosses(system, network, scenario))) {
+      const { name, acknowledged, missing, interrupted, repeated, longestAddMs } = library;
+      print(`  ${name}, ${system.name}`, [acknowledged.size, missing, interrupted, repeated, Math.round(longestAddMs)]);
+      if (system === SYSTEMS.redeliver) lost += missing;
+    }
+  }
+  return lost;
+}
+
+// The systems take turns, so that a change of the machine's speed affects both.
+async function printRates() {
+  print("rate", ["jobs/s without", "with", "ratio", "CPU ms without", "with"]);
+  for (const name of cycle(["Sidekiq", "Celery"], 2 * RATE_ROUNDS)) {
+    const measure = (system) => onEmpty(system, () => workOff(system, name, Math.ceil(JOBS / 5)));
+    const [plain, held] = [await measure(SYSTEMS.plain), await measure(SYSTEMS.redeliver)];
+    const fractions = [held.rate / plain.rate, plain.cpuMs, held.cpuMs].map((figure) => figure.toFixed(2));
+    print(`  ${name}`, [Math.round(plain.rate), Math.round(held.rate), ...fractions]);
+  }
 }
 
 run(async () => {
-  // With fewer jobs, a round could end before the next leader has acknowledged one.
-  if (!Number.isInteger(JOBS) || JOBS < 40 * KILLS) throw new Error(`JOBS must be a whole number of at least ${40 * KILLS}`);
-  print(`${JOBS} jobs, ${KILLS} kills`, ["acknowledged", "run", "lost", "run twice", "longest add, ms"]);
-  for (const system of [group, valkey]) {
-    system.startAll();
-    for (const [name, start] of Object.entries(libraries)) {
-      await until(`${system.name}: all servers are ready`, () => system.leaderOfAll());
-      print(`${name}: ${system.name}`, await measure(system, start(system)));
-    }
-    await Promise.all([...servers.keys()].map(kill));
+  assert(Number.isInteger(JOBS) && JOBS >= MIN_JOBS, `JOBS must be a whole number of at least ${MIN_JOBS}`);
+  assert(SCENARIO === "rate" || chosen(SCENARIOS, SCENARIO).length > 0, `SCENARIO must be one of ${Object.keys(SCENARIOS)},rate`);
+  assert(chosen(SYSTEMS, SYSTEM).length > 0, `SYSTEM must be one of ${Object.keys(SYSTEMS)}`);
+  const network = new Network();
+  serve(network);
+
+  const failed = [];
+  for (const [title, scenario] of chosen(SCENARIOS, SCENARIO)) {
+    if ((await printLosses(network, title, scenario)) > 0 && title !== "vanish") failed.push(title);
   }
+  if (!SCENARIO || SCENARIO === "rate") await printRates();
+  assert(failed.length === 0, `jobs were lost with redeliver in: ${failed}; faults.log has their histories`);
 });

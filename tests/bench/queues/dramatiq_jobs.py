@@ -12,7 +12,7 @@ broker = RedisBroker(url=URL, heartbeat_timeout=15_000, maintenance_chance=100_0
 
 
 @dramatiq.actor(broker=broker)
-def job(number, _payload):
+def job(number, *_):
     say(f"done {number}")
 
 

@@ -9,7 +9,7 @@ const assert = require("node:assert");
 const { statfsSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
-const { Library } = require("./library");
+const { Library, mixedKind } = require("./library");
 const { HOST, group, print, run, servers, until } = require("./servers");
 
 const IS_NAMED = process.argv[2] === "named";
@@ -72,7 +72,7 @@ run(async () => {
   const sidekiq = new Library("Sidekiq", url);
   sidekiq.startWorker(url);
 
-  const load = [repeat(20, (number) => sidekiq.add(number, 500)), repeat(20, () => probe(prober)), repeat(5000, () => publisher.publish("news", MESSAGE))];
+  const load = [repeat(20, (number) => sidekiq.add(number, 500, mixedKind(number))), repeat(20, () => probe(prober)), repeat(5000, () => publisher.publish("news", MESSAGE))];
   await writeCache();
   state.isOver = true;
   await Promise.all(load);

@@ -12,9 +12,9 @@ def say(line):
 
 def produce(add, errors):
     for line in sys.stdin:
-        number, size = map(int, line.split())
+        number, size, kind, job_ms = line.split()
         try:
-            add(number, "x" * size)
+            add(int(number), "x" * int(size), kind, int(job_ms))
             say("added")
         except errors:
             say("refused")

@@ -1,32 +1,61 @@
 # frozen_string_literal: true
 
-# A producer or a worker of Sidekiq; see library.js. A third of the jobs is scheduled, and a third needs a retry.
-require "set"
+# A producer or a worker of Sidekiq; see library.js.
 require "sidekiq"
 
 Redis.silence_deprecations = true
 Sidekiq.options[:poll_interval_average] = 0.5
 $stdout.sync = true
 
-# Prints its number.
+# The planned failure of a first attempt.
+class FirstAttempt < StandardError; end
+
+# Prints its progress.
 class Job
   include Sidekiq::Worker
   sidekiq_retry_in { 1 }
-  FAILED = Set.new
+  attr_writer :is_retry
 
-  def perform(number, _payload)
-    raise "the first attempt fails" if number % 3 == 1 && FAILED.add?(number)
-
+  def perform(number, _payload, kind, job_ms)
+    $stdout.write("began #{number}\n")
+    if kind == "retried" && !@is_retry
+      $stdout.write("failed #{number}\n")
+      raise FirstAttempt
+    end
+    sleep(job_ms / 1000.0)
     $stdout.write("done #{number}\n")
   end
 end
 
+# Tells a job whether it has failed before, which only middleware can see.
+class MarkRetry
+  def call(job, message, _queue)
+    job.is_retry = message.key?("retry_count")
+    yield
+  end
+end
+
+def address
+  url = ENV.fetch("STORE_URL")
+  sentinels = url.scan(%r{sentinel://([\d.]+):(\d+)}).map { |host, port| { host: host, port: port.to_i } }
+  sentinels.empty? ? { url: url } : { url: "redis://queue", sentinels: sentinels }
+end
+
+Sidekiq.configure_server do |config|
+  config.logger = Sidekiq::Logger.new($stderr, level: :warn)
+  config.redis = address.merge(reconnect_attempts: 30, reconnect_delay: 0.1, reconnect_delay_max: 1)
+  config.server_middleware { |chain| chain.add(MarkRetry) }
+  config.error_handlers.replace([->(error, context) { config.logger.warn("#{error.inspect} #{context}") unless error.is_a?(FirstAttempt) }])
+  config.on(:startup) { puts "ready" }
+end
+
 if $PROGRAM_NAME == __FILE__
-  role, ENV["REDIS_URL"] = ARGV
+  role, ENV["STORE_URL"] = ARGV
   exec("sidekiq", "--require", File.expand_path(__FILE__), "--concurrency", "4") if role == "work"
+  Sidekiq.redis = address
   $stdin.each_line do |line|
-    number, bytes = line.split.map(&:to_i)
-    Job.perform_in(number % 3 == 2 ? 5 : 0, number, "x" * bytes)
+    number, bytes, kind, job_ms = line.split
+    Job.perform_in(kind == "scheduled" ? 5 : 0, number.to_i, "x" * bytes.to_i, kind, job_ms.to_i)
     puts "added"
   rescue Redis::BaseError
     puts "refused"

@@ -12,7 +12,7 @@ const { createConnection, createServer } = require("node:net");
 const { pipeline } = require("node:stream");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Library } = require("./library");
-const { HOST, ask, group, kill, print, run, servers, until } = require("./servers");
+const { HOST, ask, group, kill, print, run, servers, until, whole } = require("./servers");
 
 const DAYS = Number(process.argv[2]);
 const SERVICE_PORT = 4300;
@@ -39,7 +39,6 @@ const disk = () =>
     return (blocks - bfree) * bsize;
   });
 
-const whole = () => until("all members are ready", () => group.leaderOfAll());
 async function metric(series) {
   const text = await (await group.admin(await whole(), "/metrics")).text();
   return Number(text.split("\n").find((line) => line.startsWith(series)).split(" ")[1]);
