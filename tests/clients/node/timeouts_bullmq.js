@@ -1,4 +1,4 @@
-// BullMQ with the timeouts of docs/connect.md, behind silent_proxy.js: timeouts_bullmq.js HOST PORT [PASSWORD].
+// BullMQ with the timeouts of docs/job-queues.md, behind silent_proxy.js: timeouts_bullmq.js HOST PORT [PASSWORD].
 "use strict";
 
 const assert = require("node:assert/strict");
