@@ -75,6 +75,9 @@ impl Inspection<'_> {
             }
             Err(error) => (None, None, matches!(error, Error::Corruption { .. })),
         };
+        if is_damaged && !self.local.is_alone {
+            report_damage(&opened);
+        }
         if (change.is_some() || is_damaged) && self.is_replaceable(group.as_ref(), change.as_deref()).await {
             if self.local.diverged.is_set() {
                 self.set_aside(opened.ok().filter(|_| !is_damaged)).await?;
@@ -177,6 +180,17 @@ impl Inspection<'_> {
     fn failed(&self, error: io::Error) -> Error {
         Error::io(format!("the data directory {}", self.data.display()), error)
     }
+}
+
+/// Logs why a member needs a copy. If it exits again, only this line has the last entry that users compare.
+fn report_damage(opened: &Result<Frontend>) {
+    let last_entry = opened.as_ref().ok().and_then(|frontend| frontend.leadership.last_entry());
+    tracing::warn!(
+        error = opened.as_ref().err().map(tracing::field::display),
+        "this member needs a new copy, and its last entry is {}; check its disk, and if several members keep exiting, \
+         follow the runbook KvsMembersDamaged",
+        last_entry.map_or_else(|| "unknown".to_owned(), |(term, index)| format!("[{term}, {index}]"))
+    );
 }
 
 /// Whether another member leads the group of the member `node`, and a majority of its voters responds and has all

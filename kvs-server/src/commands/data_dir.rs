@@ -19,9 +19,10 @@ use crate::opening::open_sled;
 use crate::settings::Settings;
 
 /// The remedy for a member of a replicated store whose data is damaged.
-pub(super) const MEMBER_REMEDY: &str = "if the other members are intact, move this member's data directory away and start \
-                                        the member, which gets a new copy; otherwise restore a backup, or run `repair`, \
-                                        which accepts an only member, and a member after `recover`";
+pub(super) const MEMBER_REMEDY: &str = "if this member is damaged and all others are intact, move its data directory away and \
+                                        start it, and it gets a new copy; if several are damaged, keep all directories, and \
+                                        follow the runbook KvsMembersDamaged. `repair` accepts an only member, and a member \
+                                        after `recover`";
 
 /// The flags that select the data directory of a command.
 #[derive(Debug, Clone, Args)]

@@ -127,6 +127,9 @@ fn a_store_that_two_damaged_members_have_stopped_is_recovered_without_a_loss() {
     poll("the status has the last entries", || members.warnings(intact).contains("its last entry is").then_some(()));
     wait_for_warnings(&members, intact, &damaged);
 
+    let (_, _, log) = crate::support::output(&mut members.command(damaged[1]));
+    assert!(log.contains("needs a new copy, and its last entry is ["), "{log}");
+
     // Without an intact member, this would be the way out.
     let (code, refusal) = members.run_on_data(damaged[0], &["repair"]);
     assert!(code == Some(2) && refusal.contains("new copy"), "{refusal}");
