@@ -28,6 +28,7 @@
 - title: redelivery of a pattern
   spec: {redeliver: ["bull:*:wait"]}
   reject: spec.redeliver[0]
+  by: schema
 - title: three replicas of sled
   spec: {engine: sled, replicas: 3}
   reject: replicas may be above 1 only when engine is kvs; sled has no replication

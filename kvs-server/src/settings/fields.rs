@@ -337,7 +337,6 @@ mod tests {
             termination_log: Some("t".into()),
             notify_keyspace_events: Some("KEA".into()),
             queues: Some(MemberList(vec!["jobs".into()])),
-            redeliver: Some(MemberList(vec!["queue:*".into()])),
             auth_tokens: Some("a".into()),
             tls: Some(TlsConfig {
                 cert: Some("c".into()),
@@ -368,7 +367,9 @@ mod tests {
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };
-        Settings::from_config(full).unwrap().to_config()
+        // No valid configuration has both shards and `redeliver`.
+        let redeliver = Some(MemberList(vec!["queue:*".into()]));
+        Settings { redeliver, ..Settings::from_config(full).unwrap() }.to_config()
     }
 
     #[test]
