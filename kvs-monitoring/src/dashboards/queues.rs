@@ -45,16 +45,16 @@ pub(super) const PANELS: &[Panel] = &[
                     "held: {{kvsstore}} db{{db}} {{key}}",
                 ),
                 (
-                    "max by (namespace, kvsstore, db, key) (kvs_queue_returned_jobs_total{W})",
-                    "returned so far: {{kvsstore}} db{{db}} {{key}}",
+                    "max by (namespace, kvsstore, db, key) (increase(kvs_queue_returned_jobs_total{W}[R]))",
+                    "returned: {{kvsstore}} db{{db}} {{key}}",
                 ),
                 (
                     "max by (namespace, kvsstore, db, key) (kvs_queue_abandoned_jobs{W})",
                     "abandoned: {{kvsstore}} db{{db}} {{key}}",
                 ),
                 (
-                    "sum by (namespace, kvsstore) (kvs_queue_unheld_jobs_total{W})",
-                    "without a hold so far: {{kvsstore}}",
+                    "sum by (namespace, kvsstore) (increase(kvs_queue_unheld_jobs_total{W}[R]))",
+                    "without a hold: {{kvsstore}}",
                 ),
             ],
             "How many popped jobs have not been confirmed by a worker?",
