@@ -216,16 +216,11 @@ const PANELS: &[Panel] = &[
                 "max by (namespace, pod) (kvs_last_failure_timestamp_seconds{S} > bool 0)",
                 "disk failed: {{namespace}}/{{pod}}",
             ),
+            (
+                "time() - max by (namespace, pod) (kvs_engine_last_scrub_timestamp_seconds{S} > 0) > bool 2 * 86400",
+                "no scrub for two days: {{namespace}}/{{pod}}",
+            ),
         ],
         "Did the disk fail, or is it full?",
-    ),
-    lines(
-        "Time since the last scrub",
-        Seconds,
-        &[(
-            "time() - max by (namespace, pod) (kvs_engine_last_scrub_timestamp_seconds{S} > 0)",
-            "{{namespace}}/{{pod}}",
-        )],
-        "When was all data last checked for damage?",
     ),
 ];
