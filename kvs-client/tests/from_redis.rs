@@ -92,7 +92,8 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
 #[test]
 #[ignore = "needs Redis"]
 fn keys_are_copied_from_a_redis_cluster_node() {
-    let (redis, server, _data_dir) = servers(&["--cluster-enabled", "yes"]);
+    let bus = kvs_testing::free_address().port().to_string();
+    let (redis, server, _data_dir) = servers(&["--cluster-enabled", "yes", "--cluster-port", &bus]);
     run_commands(redis.addr, "CLUSTER ADDSLOTSRANGE 0 16383");
     support::until("the cluster works", || {
         run_commands(redis.addr, "CLUSTER INFO").contains("cluster_state:ok").then_some(())
