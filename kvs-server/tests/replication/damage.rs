@@ -128,7 +128,7 @@ fn a_store_that_two_damaged_members_have_stopped_is_recovered_without_a_loss() {
     wait_for_warnings(&members, intact, &damaged);
 
     let (_, _, log) = crate::support::output(&mut members.command(damaged[1]));
-    assert!(log.contains("needs a new copy, and its last entry is ["), "{log}");
+    assert!(crate::support::has_line_with(&log, &["its last entry is", "KvsMembersDamaged"]), "{log}");
 
     // Without an intact member, this would be the way out.
     let (code, refusal) = members.run_on_data(damaged[0], &["repair"]);
