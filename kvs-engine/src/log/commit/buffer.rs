@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::policy::CommitPolicy;
 use crate::error::{Error, Result};
 use crate::log::format::frame;
+use crate::log::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::options::SyncPolicy;
 use crate::system::sync::Arc;
@@ -20,6 +21,10 @@ use crate::system::sync::atomic::{AtomicU64, Ordering};
 const MAX_SPARE_BYTES: usize = 512 * 1024;
 /// The largest capacity that is preallocated for the waiters of the next group.
 const MAX_SPARE_WAITERS: usize = 1024;
+/// The unit in which the kernel caches a file, in bytes.
+const PAGE_BYTES: u64 = 4096;
+/// How many zeros a small group writes ahead in space that is only reserved.
+const ZEROS_AHEAD_BYTES: u64 = 256 * 1024;
 
 /// Where a record was appended.
 #[derive(Debug, Clone)]
@@ -40,13 +45,37 @@ pub(super) struct Chunk {
     pub(super) segment: Arc<Segment>,
     /// Where the first line goes in the file.
     pub(super) offset: u64,
+    /// The lines, followed by `padding` zeros.
     pub(super) bytes: Vec<u8>,
+    padding: usize,
 }
 
 impl Chunk {
     /// Where the last line ends in the file.
     pub(super) fn end(&self) -> u64 {
-        self.offset + self.bytes.len() as u64
+        self.offset + self.lines().len() as u64
+    }
+
+    fn lines(&self) -> &[u8] {
+        &self.bytes[..self.bytes.len() - self.padding]
+    }
+
+    /// Appends zeros, which the file has there anyway, so that an fsync needs only one write of the device:
+    /// * up to the end of a new page, which the kernel would otherwise read first if it is not cached;
+    /// * further ahead in space that a bulk load has reserved, so that the next fsyncs change no metadata.
+    fn pad(&mut self, syncs: bool) {
+        let (end, segment) = (self.end(), &self.segment);
+        let prefers_zeros = syncs && Preallocation::for_groups_of(end - self.offset) == Preallocation::Zeros;
+        let mut padded_end = end.next_multiple_of(PAGE_BYTES);
+        if prefers_zeros && end > segment.reserved_from.load(Ordering::Relaxed) {
+            padded_end += ZEROS_AHEAD_BYTES;
+            segment.reserved_from.store(padded_end, Ordering::Relaxed);
+        } else if padded_end - self.offset < PAGE_BYTES || self.bytes.len() > MAX_SPARE_BYTES {
+            // The last write has cached this page, or growing the buffer would cost more than a read.
+            return;
+        }
+        self.padding = usize::try_from(padded_end.min(segment.capacity) - end).expect("the padding is short");
+        self.bytes.resize(self.bytes.len() + self.padding, 0);
     }
 }
 
@@ -168,7 +197,7 @@ impl<W> WriteBuffer<W> {
         let (offset, bytes) = (active.contents.bytes, frame::line_bytes(payload));
         if self.queue.last().is_none_or(|chunk| chunk.segment.id != active.segment.id) {
             let bytes = std::mem::take(&mut self.spare_bytes);
-            self.queue.push(Chunk { segment: Arc::clone(&active.segment), offset, bytes });
+            self.queue.push(Chunk { segment: Arc::clone(&active.segment), offset, bytes, padding: 0 });
         }
         let chunk = self.queue.last_mut().expect("the queue has a chunk for the active segment");
         frame::append_line(&mut chunk.bytes, sequence, synced_sequence, payload);
@@ -183,6 +212,7 @@ impl<W> WriteBuffer<W> {
 
     /// Takes the whole queue as one group.
     pub(super) fn begin_commit(&mut self, syncs: bool) -> CommitBatch {
+        self.queue.iter_mut().for_each(|chunk| chunk.pad(syncs));
         let chunks = Arc::new(std::mem::take(&mut self.queue));
         let bytes = std::mem::take(&mut self.queued_bytes) as u64;
         self.requests.commit = false;
@@ -260,7 +290,7 @@ impl<W> WriteBuffer<W> {
         let mut chunks = self.batch.iter().flat_map(|chunks| chunks.iter()).chain(&self.queue);
         let chunk =
             chunks.find(|chunk| chunk.segment.id == segment && (chunk.offset..chunk.end()).contains(&offset))?;
-        Some(&chunk.bytes[usize::try_from(offset - chunk.offset).expect("an offset into memory")..])
+        Some(&chunk.lines()[usize::try_from(offset - chunk.offset).expect("an offset into memory")..])
     }
 
     /// Moves the end of the log. All lines must be written and fsynced.

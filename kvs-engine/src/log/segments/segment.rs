@@ -40,6 +40,8 @@ pub(crate) struct Segment {
     /// End of the bytes that are visible to readers: written to the file, and durable under the sync policy. Only
     /// grows.
     pub(crate) written: AtomicU64,
+    /// Where the space begins that is only [reserved](Preallocation::Reserved), and was never written.
+    pub(crate) reserved_from: AtomicU64,
     /// Bytes of records that the index refers to; the store updates this count.
     pub(crate) live_bytes: AtomicU64,
     /// See [`kept_bytes`](Self::kept_bytes).
@@ -50,7 +52,7 @@ pub(crate) struct Segment {
     /// When the segment was last found damaged or unreadable. Such a segment is left unchanged, so that it can
     /// be verified and repaired. The lock is never held across I/O or with another lock.
     pub(crate) damaged_at: Mutex<Option<Instant>>,
-    /// Whether a walk has verified its lines since the log was opened.
+    /// Whether its lines were verified when the log was opened, or since.
     pub(crate) was_walked: AtomicBool,
     /// Whether the file is private: this process created it, and no backup has linked it.
     own: AtomicBool,
@@ -111,7 +113,8 @@ impl Segment {
         let header = header_line(log, id);
         let filled = preallocation.fill(file.as_ref(), &header, capacity).and_then(|()| file.sync_data());
         filled.inspect_err(|_| drop(storage.remove(&name)))?;
-        Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header.len() as u64, capacity) })
+        let reserved_from = AtomicU64::new(if preallocation == Preallocation::Reserved { 0 } else { capacity });
+        Ok(Self { own: AtomicBool::new(true), reserved_from, ..Self::new(id, file, header.len() as u64, capacity) })
     }
 
     /// As [`create`](Self::create), but takes the segment number from `numbers`. Skips a number whose file name is
@@ -188,6 +191,7 @@ impl Segment {
         file.sync_data()?;
         let reopened = Self::new(self.id, file, self.header_bytes, capacity);
         reopened.mark_visible(bytes);
+        reopened.first_expiry.store(self.first_expiry.load(Ordering::Relaxed), Ordering::Relaxed);
         Ok(reopened)
     }
 
@@ -199,6 +203,7 @@ impl Segment {
             capacity,
             appended: AtomicU64::new(header_bytes),
             written: AtomicU64::new(header_bytes),
+            reserved_from: AtomicU64::new(capacity),
             live_bytes: AtomicU64::new(0),
             kept_bytes: AtomicU64::new(0),
             first_expiry: AtomicU64::new(u64::MAX),
