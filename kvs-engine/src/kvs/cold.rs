@@ -101,6 +101,12 @@ pub(super) fn read_side_by_side(reader: &Reader, keys: &[Vec<u8>]) {
     Records(keys.iter().filter_map(|key| cold_record(reader, key)).collect()).run();
 }
 
+/// Requests all pages of a record at once if it is cold. Returns whether it is.
+pub(super) fn request_if_cold(segment: &Segment, place: Location) -> bool {
+    let line = mapped_line(segment, place).filter(|line| !page_cache::contains(line));
+    line.inspect(|line| page_cache::request(line)).is_some()
+}
+
 /// The cold records of one call.
 struct Records(Vec<(Arc<Segment>, Location)>);
 

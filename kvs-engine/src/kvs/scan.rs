@@ -10,6 +10,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use super::cold::request_if_cold;
 use super::index::{Index, KeyHash, SHARDS, shards_of};
 use super::location::Location;
 use super::read::{Reader, part_with_hash};
@@ -28,6 +29,11 @@ const SLICE_ENTRIES: usize = 256;
 /// ends after reading about 20 MB, even if the records are long. The size matters because a scan reads every record
 /// completely, even if its key does not match.
 const COUNTED_BYTES: u64 = 1024;
+/// A page ends after this many reads of the disk, which take a quarter of a second on a network volume. They run one
+/// after the other, so that a scan leaves most of the disk's rate to other requests.
+const MAX_COLD_RECORDS: usize = 256;
+/// Until a page meets a cold record, it checks only one of this many. A check takes as long as a cached read.
+const COLD_SAMPLE: usize = 8;
 
 /// Reads one page from the index's spaces with these numbers. Without `remove_expired`, it has expired keys too.
 pub(super) fn scan(
@@ -72,6 +78,7 @@ fn read_page(
     let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
     // The highest sequence among the page's records and the removals in the scanned shards.
     let mut sequence = 0;
+    let (mut records, mut cold_records) = (0, 0);
     let next = 'page: loop {
         let Some(&shard) = shards.peek() else { break None };
         let locked = reader.index.lock_shard(shard);
@@ -83,8 +90,15 @@ fn read_page(
         drop(locked);
         for group in slice.chunk_by(|(one, _), (next, _)| one == next) {
             let hash = KeyHash::at(shard, group[0].0);
+            if cold_records >= MAX_COLD_RECORDS {
+                break 'page Some(hash);
+            }
             let mut entries = Vec::new();
             for (_, place) in group {
+                if cold_records > 0 || records % COLD_SAMPLE == 0 {
+                    cold_records += usize::from(request_if_cold(view.segment(place.slot()), *place));
+                }
+                records += 1;
                 let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
                 let Some(Scanned { sequence: written, entry, kind, ends_at }) = read else { continue };
                 sequence = sequence.max(written);

@@ -19,7 +19,7 @@ use crate::peers::{Request, Response};
 /// Asks all other members for the next page.
 ///
 /// # Errors
-/// [`Error::WrongCursor`] if no member that responds has made the cursor.
+/// [`Error::WrongCursor`] if no member that responds has made the cursor, and an I/O error if one responds too slowly.
 pub(crate) async fn request(node: Arc<Node>, database: u8, scan: Scan) -> Result<(Page, Vec<Kind>)> {
     let (node, applied) = (&*node, node.frontend.leadership.applied_index());
     let request = &Request::Scan(WireScan::new(database, applied, scan));
@@ -35,7 +35,9 @@ pub(crate) async fn request(node: Arc<Node>, database: u8, scan: Scan) -> Result
     if asked.is_empty() {
         return Err(Error::WrongCursor);
     }
-    let first = timeout(node.own.timing.outage(), select_ok(asked)).await.flatten();
+    let first = timeout(node.own.timing.outage(), select_ok(asked)).await;
+    let first =
+        first.map_err(|error| Error::io("waiting for the member that made this cursor; send it again", error))?;
     first.ok().and_then(|(page, _)| page.into_page()).ok_or(Error::WrongCursor)
 }
 

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::Hash;
-use kvs_engine::{Draft, KvStore, KvsEngine as _, Limits, Options, Step};
+use kvs_engine::{Draft, KvStore, KvsEngine as _, Limits, Mutation, Options, Scan, Step};
 use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 
@@ -49,6 +49,17 @@ fn a_record_needs_the_disk_until_it_has_been_read() {
     std::thread::sleep(Duration::from_millis(1));
     assert!(read_for(&[40]).is_some());
     assert_eq!(store.get([20]).unwrap(), Some(value(20)));
+}
+
+#[test]
+fn a_page_of_a_scan_ends_after_a_few_hundred_reads_of_the_disk() {
+    let set = |key: u32| Mutation::Set { key: key.to_string().into(), value: vec![b'v'; 8_200] };
+    let (store, _directory) = cold_after(|store| store.write_batch((0..600).map(set).collect()).unwrap());
+    let scan = Scan { values: false, ..Scan::default() };
+    let first = store.scan(&scan).unwrap();
+    assert!(first.entries.len() < 400);
+    let rest = kvs_engine::Entries::new(store, Scan { after: first.next, ..scan });
+    assert_eq!(first.entries.len() + rest.map(Result::unwrap).count(), 600);
 }
 
 /// The kernel cuts a request to read ahead at a size that depends on the disk, usually a few MiB at most.
