@@ -13,6 +13,7 @@ mod elements;
 mod fields;
 
 use std::io::Write;
+use std::ops::ControlFlow;
 
 pub(crate) use elements::{collection_line, write_collection};
 
@@ -74,31 +75,32 @@ pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) 
 #[doc(hidden)]
 pub fn for_each_line<E: From<Error>>(
     engine: &dyn crate::engine::Store,
-    mut scan: Scan,
+    scan: Scan,
     is_wanted: &dyn Fn(&[u8]) -> bool,
     max_keys: u64,
     write: &mut dyn FnMut(&[u8]) -> std::result::Result<(), E>,
 ) -> std::result::Result<u64, E> {
-    let (mut keys, mut line) = (0, Vec::new());
-    while keys < max_keys {
-        let (page, kinds) = engine.scan_kinds(None, &scan)?;
-        for (entry, kind) in page.entries.iter().zip(kinds).filter(|(entry, _)| is_wanted(&entry.key)) {
-            if keys == max_keys {
-                break;
-            }
-            if scan.values && kind != Kind::String {
-                keys += u64::from(write_collection(|first| elements::read_line(engine, &entry.key, first), write)?);
-            } else {
-                line.clear();
-                append_line(&mut line, entry, kind);
-                write(&line)?;
-                keys += 1;
+    let mut line = Vec::new();
+    // Returns whether the key still exists.
+    let mut write_key = |entry: Entry, kind| {
+        if scan.values && kind != Kind::String {
+            return write_collection(|first| elements::read_line(engine, &entry.key, first), write);
+        }
+        line.clear();
+        append_line(&mut line, &entry, kind);
+        write(&line).map(|()| true)
+    };
+    let (mut keys, mut failure) = (0, None);
+    engine.visit_entries(&scan, &mut |entry, kind| {
+        if keys < max_keys && is_wanted(&entry.key) {
+            match write_key(entry, kind) {
+                Ok(exists) => keys += u64::from(exists),
+                Err(error) => failure = Some(error),
             }
         }
-        let Some(next) = page.next else { break };
-        scan.after = Some(next);
-    }
-    Ok(keys)
+        if keys == max_keys || failure.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    failure.map_or(Ok(keys), Err)
 }
 
 fn append_line(line: &mut Vec<u8>, Entry { key, value, expires_at }: &Entry, kind: Kind) {

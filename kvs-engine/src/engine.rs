@@ -12,6 +12,7 @@ mod dynamic;
 
 use std::borrow::Cow;
 use std::num::NonZeroU64;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -474,6 +475,16 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         Ok(TypedPage::of_strings(self.scan(&scan.within(database))?).of_database(database))
+    }
+
+    /// Passes the entries of all pages of [`scan_kinds`](Self::scan_kinds) in all databases to `visit`, in the order
+    /// that is cheapest for the engine.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {
+        scan.visit_pages(|scan| KvsEngine::scan_kinds(self, None, scan), visit)
     }
 
     /// Up to `max` keys of the [trash](crate::interface::database::TRASH), from this process alone. The result is empty only if

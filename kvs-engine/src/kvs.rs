@@ -10,6 +10,7 @@
 //! | [`update`] | runs programs, and operations that depend on the current values, under [`key_locks`] |
 //! | [`expiry`] | removes expired keys |
 //! | [`scrub`] | verifies all segments in the background |
+//! | [`walk`] | reads all keys of a store at rest, in the order of its files |
 //! | [`compaction`] | rewrites the segments with the most reclaimable space |
 //! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
 //! | [`backup`], [`verify`] | copy and check the files of a store |
@@ -44,12 +45,15 @@ mod replay;
 mod response;
 mod sample;
 mod scan;
+mod scratch;
 mod scrub;
 mod sets;
 mod show;
 mod store;
+mod summaries;
 mod update;
 mod usage;
 pub mod verify;
+mod walk;
 
 pub use store::KvStore;

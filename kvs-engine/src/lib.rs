@@ -120,6 +120,8 @@ pub use system::clock::Clock;
 pub use system::deadline;
 pub use system::log_throttle::{LogThrottle, LogThrottle as Repeated};
 #[doc(hidden)]
+pub use system::progress::Progress;
+#[doc(hidden)]
 pub use system::scheduling::make_thread_patient;
 #[doc(hidden)]
 pub use system::send_queue::unacknowledged_bytes;

@@ -11,7 +11,7 @@
 //! [`PageBuilder`] applies the limits of a page, which are the same for every engine.
 
 use std::fmt;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::str::FromStr;
 
 use base64::Engine as _;
@@ -64,7 +64,7 @@ pub struct Entry {
 }
 
 /// One page of a scan. An empty page does not mean that the scan is complete, because the engine reads at most
-/// [`MAX_PAGE_RECORDS`] records for a page.
+/// [`MAX_PAGE_RECORDS`] records for a page, and fewer if they are not cached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
     /// The entries, in no order.
@@ -206,6 +206,23 @@ impl Scan {
     /// The scan of the stored keys that covers this scan of one database, or of all.
     pub(crate) fn within(&self, database: Option<u8>) -> Self {
         Self { prefix: stored_key(database.unwrap_or(0), &self.prefix).into_owned(), ..self.clone() }
+    }
+
+    /// Passes the entries of this page and of all further pages to `visit`.
+    pub(crate) fn visit_pages(
+        &self,
+        read: impl Fn(&Self) -> Result<(Page, Vec<Kind>)>,
+        visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let mut scan = self.clone();
+        loop {
+            let (page, kinds) = read(&scan)?;
+            let flow = page.entries.into_iter().zip(kinds).try_for_each(|(entry, kind)| visit(entry, kind));
+            scan.after = page.next;
+            if flow.is_break() || scan.after.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     /// Checks `max_keys` and `max_bytes` against their limits; returns the cursor in `after`.

@@ -50,6 +50,8 @@ use crate::execution::moving::SHARD_KEY;
 pub use crate::interface::backup_summary::Backup;
 #[doc(hidden)]
 pub use outgoing::Outgoing;
+#[doc(hidden)]
+pub use restore::Restorer;
 pub use restore::{Restored, restore, restore_storage};
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.

@@ -31,7 +31,7 @@ const _: () = assert!(MAX_SEGMENT_BYTES >= MAX_FILE_BYTES, "an offset must fit f
 pub(crate) const MAX_SLOTS: u32 = 1 << SLOT_BITS;
 
 /// The location of a key's record. Never zero, so that zero can mean "no entry".
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Location(u64);
 
 impl Location {

@@ -48,7 +48,7 @@ pub(super) fn recover(
     remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
     let mut tries = 0;
     let (log, torn_bytes, replayed_bytes) = loop {
-        let replay = replay::Replay::new(&start, storage.as_ref());
+        let replay = replay::Replay::new(&start, storage.as_ref(), &manifest);
         let (log, torn_bytes) = open(
             Arc::clone(&storage),
             &options,
@@ -74,8 +74,11 @@ pub(super) fn recover(
         manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     };
     if log.segments.may_have_expiry() {
-        // The checkpoint has no expiry times, so make the background thread search each segment once.
-        log.segments.all().iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
+        // The checkpoint has no expiry times, so make the background thread search each of its segments once.
+        // A clock that stands at 0, as in a restore, starts no search.
+        for segment in log.segments.all().iter().filter(|segment| start.known.segments.contains_key(&segment.id)) {
+            segment.first_expiry.store(1, Ordering::Relaxed);
+        }
     }
     let recovery = Stats { torn_bytes, replayed_bytes, ..Stats::default() };
     Ok(Core::new(log, start, recovery, options, access, StdArc::from(lock)))

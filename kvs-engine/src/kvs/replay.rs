@@ -1,7 +1,7 @@
 //! Builds the index from the log when a store is opened.
 //!
-//! Several threads read the records, in any order. The replay changes only the index and the byte counts of the
-//! segments; it writes no file.
+//! Several threads read the records, in any order. The replay changes only the index, and the byte counts and
+//! first expiries of the segments; it changes no file of the store.
 //!
 //! Invariants:
 //! * the record with the highest sequence determines the state of a key;
@@ -17,8 +17,10 @@ use super::index::{Index, KeyHash, shards_of};
 use super::location::Location;
 use super::read::{check_collision, read_line_at};
 use super::record;
+use super::summaries::Summaries;
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
+use crate::log::format::manifest::Manifest;
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
@@ -27,11 +29,16 @@ use crate::system::parallel;
 use crate::system::sync::Arc;
 use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+/// A log of up to this size stays in the page cache, so its replay needs no summaries.
+const CACHED_BYTES: u64 = 4 * 1024 * 1024;
+
 /// An index that is being built.
 pub(super) struct Replay<'a> {
     index: &'a Index,
     storage: &'a dyn Storage,
     known: &'a CheckpointState,
+    /// Only a replay of the whole log has them.
+    summaries: Option<Summaries>,
     /// Whether the index has tombstones, which must be removed at the end.
     tombstones: AtomicBool,
     replayed_bytes: AtomicU64,
@@ -39,8 +46,10 @@ pub(super) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    pub(super) fn new(start: &'a Start, storage: &'a dyn Storage) -> Self {
+    pub(super) fn new(start: &'a Start, storage: &'a dyn Storage, manifest: &Manifest) -> Self {
+        let is_long = start.known.segments.is_empty() && manifest.sealed_bytes() > CACHED_BYTES;
         Self {
+            summaries: is_long.then(|| Summaries::create(storage)).flatten(),
             index: &start.index,
             storage,
             known: &start.known,
@@ -68,6 +77,15 @@ impl<'a> Replay<'a> {
                 .map_err(|error| segment.corruption(self.storage, *offset, line.sequence, error.to_string()))?;
             let hashes: Vec<KeyHash> = parts.iter().map(|part| self.index.hash(&part.key)).collect();
             read.push((*offset, line.sequence, parts, is_batch, hashes));
+        }
+        let all_parts = || {
+            read.iter().flat_map(|(offset, sequence, parts, ..)| parts.iter().map(|part| (*offset, part, *sequence)))
+        };
+        if let Some(summaries) = &self.summaries {
+            summaries.add(segment.slot(), all_parts().map(|(offset, part, sequence)| (offset, &*part.key, sequence)));
+        }
+        if let Some(at) = all_parts().filter_map(|(_, part, _)| part.element.first_expiry()).min() {
+            segment.first_expiry.fetch_min(at, Ordering::Relaxed);
         }
         // Prefetch the slots of all records, so that the memory latency is paid only once.
         self.index.prefetch(read.iter().flat_map(|(.., hashes)| hashes).copied());
@@ -134,8 +152,11 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Reads an indexed record again and returns its sequence; `None` if the record has no mutation of the key.
+    /// The sequence of an indexed record; `None` if the record has no mutation of the key.
     fn sequence_for_key(&self, segment: &Segment, place: Location, key: &[u8]) -> Result<Option<u64>> {
+        if let Some(sequence) = self.summaries.as_ref().and_then(|summaries| summaries.sequence_of(place, key)) {
+            return Ok(Some(sequence));
+        }
         let corrupt = |reason: &str| segment.corruption(self.storage, place.offset(), 0, reason);
         let mut buffer = Vec::new();
         read_line_at(segment.file.as_ref(), place, segment.capacity, &mut buffer)

@@ -1,6 +1,6 @@
 //! `Scrubber` finds damage in records that no request reads. A *pass* verifies the checksums of all segments. One runs
-//! soon after the store is opened, and then one each day. The first pass skips the segments that the search for expired
-//! keys has walked, because that search reads the whole store after a start.
+//! soon after the store is opened, and then one each day. The first pass skips the segments that the opening or the
+//! search for expired keys has verified, because these may read the whole store.
 //!
 //! Invariants:
 //! * a pass changes no file, takes no lock of the index, and leaves the page cache as it is;

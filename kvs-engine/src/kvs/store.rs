@@ -3,7 +3,7 @@
 //! such as compaction. The handle passes each call to a component. Only two functions here change files directly:
 //! `remove_from` deletes a store's files, and `build` creates and deletes the marker file `UNFINISHED`.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -15,6 +15,7 @@ use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
 use super::headroom::Headroom;
 use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::verify::{Report, collections, online};
+use super::walk::walk;
 use super::{open, prefetch, sample, scan, sets, show};
 use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
@@ -29,7 +30,7 @@ use crate::interface::database::DatabaseStats;
 use crate::interface::kind::Kind;
 use crate::interface::limits::{Limits, MAX_PAGE_KEYS};
 use crate::interface::operation::{Operation, Outcome};
-use crate::interface::scan::{Page, Scan, TypedPage};
+use crate::interface::scan::{Entry, Page, Scan, TypedPage};
 use crate::interface::stats::Stats;
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
@@ -275,7 +276,7 @@ impl KvStore {
     /// # Errors
     /// As [`read`](Self::read).
     #[doc(hidden)]
-    pub fn ends_at(&self, entry: &crate::interface::scan::Entry) -> Result<Option<u64>> {
+    pub fn ends_at(&self, entry: &Entry) -> Result<Option<u64>> {
         if !self.may_have_field_times() {
             return Ok(entry.expires_at);
         }
@@ -460,7 +461,7 @@ impl KvStore {
 
     fn back_up(&self, target: &dyn Storage, also: &[&str], transfer: Transfer) -> Result<Backup> {
         let _lock = self.core().hold_directory_lock()?;
-        create::back_up(&self.core().reader.log, target, also, transfer).map(|written| written.backup)
+        create::back_up(&self.core().reader.log, target, also, transfer)
     }
 }
 
@@ -573,6 +574,21 @@ impl KvsEngine for KvStore {
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         let spaces = database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1);
         Ok(self.scan_spaces(&scan.within(database), spaces)?.of_database(database))
+    }
+
+    fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {
+        let core = self.core();
+        if !core.updater.is_read_only || scan.after.is_some() {
+            return scan.visit_pages(|scan| self.scan_kinds(None, scan), visit);
+        }
+        core.background.check_open()?;
+        walk(&core.reader, 0..PAGE_SPACE, |_| true, &mut |live| {
+            let has_expired = live.part.element.ends_at().is_some_and(|end| end <= core.reader.clock.now());
+            if has_expired || !live.part.key.starts_with(&scan.prefix) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            Ok(visit(live.to_entry(scan.values)?, live.part.element.kind))
+        })
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

@@ -19,7 +19,7 @@ use std::path::Path;
 
 pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
-pub(crate) use segments::check_segments;
+pub(crate) use segments::{check_header, check_sealed, check_segments};
 
 use crate::error::{Error, Result};
 use crate::kvs::backup_list::Contents;
@@ -235,7 +235,6 @@ fn first_not_zero(storage: &dyn Storage, name: &str, report: &mut Report) -> io:
 mod tests {
     use std::path::PathBuf;
 
-    use super::segments::check_sealed;
     use super::*;
     use crate::log::format::frame;
     use crate::log::format::manifest::Sealed;

@@ -19,6 +19,8 @@ use crate::system::sync::atomic::Ordering;
 const FIRST_READ_BYTES: usize = 8 * 1024;
 /// The size of all other reads, in bytes, unless a line is longer.
 const READ_BYTES: usize = 256 * 1024;
+/// A disk reads about this many bytes in the time of a separate read, so shorter gaps do not end the large reads.
+const MAX_GAP_BYTES: u64 = 64 * 1024;
 
 /// Sequence and offset of one line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,19 @@ impl<'a, W: Waiter> Lines<'a, W> {
         }
         segment.was_walked.store(true, Ordering::Relaxed);
         Ok(end)
+    }
+
+    /// Continues with the line at a later `offset`, whatever its sequence is.
+    pub(crate) fn skip_to(&mut self, offset: u64) {
+        self.next = 0;
+        match offset.checked_sub(self.base + self.buffer.len() as u64) {
+            None => self.position = usize::try_from(offset - self.base).expect("an offset into the buffer"),
+            Some(gap) => {
+                self.buffer.clear();
+                (self.base, self.position) = (offset, 0);
+                self.read_bytes = if gap > MAX_GAP_BYTES { FIRST_READ_BYTES } else { READ_BYTES };
+            }
+        }
     }
 
     /// The sequence and offset of the next line.

@@ -8,7 +8,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, Read as _};
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
@@ -19,13 +19,15 @@ use crate::system::sync::Lock as _;
 /// A directory with changes that stay in memory.
 pub(crate) struct Overlay {
     below: Arc<dyn Storage>,
+    /// The directory of the files, if `below` lacks them.
+    directory: Option<OwnedFd>,
     /// The files that were opened or created, by name; `None` for a deleted one.
     files: Mutex<HashMap<String, Option<Arc<OverlayFile>>>>,
 }
 
 impl Overlay {
     pub(crate) fn new(below: Arc<dyn Storage>) -> Self {
-        Self { below, files: Mutex::default() }
+        Self { below, directory: None, files: Mutex::default() }
     }
 
     /// Opens some files of a borrowed directory. The overlay has only these files, and its lock protects nothing.
@@ -35,7 +37,8 @@ impl Overlay {
             Ok((name.clone(), Some(Arc::new(file))))
         };
         let files = Mutex::new(names.map(open).collect::<io::Result<_>>()?);
-        Ok(Self { below: Arc::new(MemoryStorage::new()), files })
+        let directory = storage.descriptor().and_then(|directory| directory.try_clone_to_owned().ok());
+        Ok(Self { below: Arc::new(MemoryStorage::new()), directory, files })
     }
 }
 
@@ -66,7 +69,7 @@ impl Storage for Overlay {
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        self.below.descriptor()
+        self.directory.as_ref().map(AsFd::as_fd).or_else(|| self.below.descriptor())
     }
 
     fn list(&self) -> io::Result<Vec<String>> {

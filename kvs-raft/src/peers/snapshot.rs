@@ -9,8 +9,8 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::Error;
 use kvs_engine::storage::write_file;
+use kvs_engine::{Error, Progress};
 use openraft::alias::SnapshotMetaOf;
 use openraft::raft::SnapshotResponse;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,13 +20,14 @@ use super::{Request, Response};
 use crate::base::lock::Lock as _;
 use crate::base::platform::blocking;
 use crate::base::tasks::{sleep, timeout};
+use crate::base::timing::allowance;
 use crate::storage::snapshot::Snapshot;
 use crate::storage::store::{CurrentStore, TemporaryDirectory};
 use crate::storage::types::{Types, Vote};
 
 /// Timeout for sending or receiving one chunk of a file.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for the receiver to open the snapshot as its store.
+/// Timeout for the receiver to open the snapshot as its store, in addition to an allowance for its size.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(600);
 const CHUNK_BYTES: usize = 256 * 1024;
 
@@ -42,13 +43,14 @@ pub(super) async fn send_snapshot(
     for (position, (_, bytes)) in copy.files().iter().enumerate() {
         for (offset, mut chunk) in chunks(*bytes) {
             let copy = Arc::clone(&copy);
-            let read = move || copy.read(position, offset, &mut chunk).map(|()| chunk).map_err(io::Error::other);
+            let read = move || copy.read(position, offset, &mut chunk).map(|()| chunk);
             let chunk = blocking(read).await?;
             timeout(TIMEOUT, connection.writer.write_all(&chunk)).await??;
         }
     }
     timeout(TIMEOUT, connection.writer.flush()).await??;
-    match timeout(OPENING_TIMEOUT, connection.receive()).await?? {
+    let bytes = usize::try_from(total_bytes(copy.files())).unwrap_or(usize::MAX);
+    match timeout(OPENING_TIMEOUT + allowance(bytes), connection.receive()).await?? {
         Response::Snapshot(response) => Ok(response),
         other => Err(unexpected(other)),
     }
@@ -61,7 +63,7 @@ pub(crate) async fn receive_files(
     files: &[(String, u64)],
     store: &CurrentStore,
 ) -> io::Result<TemporaryDirectory> {
-    let (bytes, free_bytes) = (files.iter().map(|(_, bytes)| bytes).sum::<u64>(), store.local.free_bytes());
+    let (bytes, free_bytes) = (total_bytes(files), store.local.free_bytes());
     if bytes > free_bytes {
         let cause = format!(
             "a copy of the store needs {bytes} bytes, and {free_bytes} are free; if that repeats, enlarge this volume"
@@ -74,7 +76,7 @@ pub(crate) async fn receive_files(
             if store.local.lack_of_room.locked().replace(cause.clone()).is_none() {
                 tracing::error!(cause, "this member has no room for a copy beside the data that it has set aside");
             }
-            // The leader reads its whole store for each attempt.
+            // The leader flushes its store and reads a part of it for each attempt.
             sleep(TIMEOUT).await;
             return Err(error());
         }
@@ -83,6 +85,7 @@ pub(crate) async fn receive_files(
     }
     *store.local.lack_of_room.locked() = None;
     let directory = store.new_directory()?;
+    let progress = Progress::new("receiving a copy of the store", bytes);
     for (name, bytes) in files {
         if name.contains('/') || name.starts_with('.') {
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a file can't have the name {name}")));
@@ -93,10 +96,15 @@ pub(crate) async fn receive_files(
             file = blocking(move || file.write_all(&chunk).map(|()| file)).await?;
         }
         blocking(move || file.sync_all()).await?;
+        progress.add(*bytes);
     }
     let directory_file = File::open(directory.path())?;
     blocking(move || directory_file.sync_all()).await?;
     Ok(directory)
+}
+
+fn total_bytes(files: &[(String, u64)]) -> u64 {
+    files.iter().map(|(_, bytes)| bytes).sum()
 }
 
 /// Splits a file of `bytes` bytes into chunks. Yields the offset of each chunk and a buffer of the chunk's length.

@@ -14,6 +14,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
 use crate::base::platform;
+use crate::storage::local_state::LocalState;
 use crate::storage::store::{CurrentStore, IDENTITY, TemporaryDirectory};
 use crate::storage::types::Types;
 
@@ -44,26 +45,47 @@ impl Snapshot {
         .await
     }
 
-    /// The files to send. They are verified, so corruption never spreads to another member. A leader that finds
-    /// damage keeps running: the receiver does not vote yet, so the group may need the vote of this member.
+    /// The files to send.
     ///
     /// # Errors
     /// As [`KvStore::backup`].
-    pub(crate) async fn into_outgoing(self) -> io::Result<Outgoing> {
+    pub(crate) async fn into_outgoing(self) -> io::Result<OutgoingCopy> {
         let Self::Local(store) = self else { return Err(io::Error::other("a member sends only its own store")) };
         platform::blocking(move || {
             if store.local.damaged.is_set() {
                 return Err(io::Error::other("a member with damaged data sends no copy"));
             }
             let outgoing = KvStore::clone(&store.get()).backup_outgoing(&[IDENTITY]);
-            if let Err(error @ Error::Corruption { .. }) = &outgoing {
-                tracing::error!(%error, "can't copy the store for another member");
-                store.local.record_damage();
-            }
-            outgoing.map_err(io::Error::other)
+            Ok(OutgoingCopy { files: note_damage(&store.local, outgoing)?, local: Arc::clone(&store.local) })
         })
         .await
     }
+}
+
+/// The files that a leader sends. Each is verified when it is read, so corruption never spreads to another member.
+pub(crate) struct OutgoingCopy {
+    files: Outgoing,
+    local: Arc<LocalState>,
+}
+
+impl OutgoingCopy {
+    pub(crate) fn files(&self) -> &[(String, u64)] {
+        self.files.files()
+    }
+
+    /// As [`Outgoing::read`].
+    pub(crate) fn read(&self, position: usize, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        note_damage(&self.local, self.files.read(position, offset, buffer))
+    }
+}
+
+/// A leader that finds damage keeps running: the receiver does not vote yet, so the group may need its vote.
+fn note_damage<T>(local: &LocalState, result: kvs_engine::Result<T>) -> io::Result<T> {
+    if let Err(error @ Error::Corruption { .. }) = &result {
+        tracing::error!(%error, "can't copy the store for another member");
+        local.record_damage();
+    }
+    result.map_err(io::Error::other)
 }
 
 /// Builds a snapshot without copying data. It only fsyncs the store, so that the log can then be purged safely.

@@ -11,6 +11,7 @@ mod crash_states;
 mod databases;
 mod eviction;
 mod expiry;
+mod file_order;
 mod format;
 mod framed_log;
 mod full_disk;

@@ -17,7 +17,7 @@ use crate::log::segments::holds::Hold;
 use crate::log::segments::snapshot::{Part, Snapshot};
 use crate::storage::directory::{check_empty, lock_to_write};
 use crate::storage::{Storage, StorageFile, read_all, write_all_at};
-use crate::system::sync::StdArc;
+use crate::system::progress::Progress;
 
 /// How the segments reach the target.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,16 +25,6 @@ pub(crate) enum Transfer {
     Copy,
     /// Sealed segments become hard links where that is possible.
     Link,
-    /// The segments are only verified and listed. The caller reads them from the hold.
-    Later,
-}
-
-/// A complete backup.
-pub(crate) struct Written {
-    pub(crate) backup: Backup,
-    pub(super) segments: Vec<SegmentEntry>,
-    /// The segments that the target lacks.
-    pub(super) hold: StdArc<Hold>,
 }
 
 /// Copies the log and the files named in `also` into `target`. The caller holds the lock of the log's directory.
@@ -43,7 +33,7 @@ pub(crate) fn back_up<W: Waiter>(
     target: &dyn Storage,
     also: &[&str],
     transfer: Transfer,
-) -> Result<Written> {
+) -> Result<Backup> {
     let _lock = lock_to_write(target)?;
     check_empty(target)?;
     BackupWriter { log, target, transfer, files: Vec::new(), backup: Backup::default() }.run(also)
@@ -60,21 +50,18 @@ struct BackupWriter<'a, W> {
 
 impl<W: Waiter> BackupWriter<'_, W> {
     /// Flushes the log, then writes the segments, the files in `also`, `BACKUP` and the manifest, in that order.
-    fn run(mut self, also: &[&str]) -> Result<Written> {
+    fn run(mut self, also: &[&str]) -> Result<Backup> {
         let log = self.log;
         log.commit.flush()?;
         let Snapshot { manifest, parts, last_sequence } = Snapshot::of(&log.segments, log.commit.visible_sequence());
-        let (segments, hold) = self.put_segments(parts)?;
-        let last_sequence = segments.iter().filter_map(|entry| Some(entry.sealed?.last)).fold(last_sequence, u64::max);
+        let manifest = manifest_of_copy(manifest, self.put_segments(parts)?, last_sequence);
+        let last_sequence = manifest.durable;
         // Make the segments' names durable before creating any other file: a directory without segments would open as
         // an empty store.
         self.sync_names()?;
         for name in also {
             self.put_other(name)?;
         }
-        let generation = manifest.generation + 1;
-        let manifest =
-            Manifest { generation, durable: last_sequence, sealed_through: last_sequence, segments, ..manifest };
         self.files.push(FileEntry::of(MANIFEST_NAME, &manifest.to_line()));
         let (files, bytes) = (self.files.len() as u64, self.files.iter().map(|entry| entry.bytes).sum());
         let listed = Contents::new(last_sequence, std::mem::take(&mut self.files)).write(self.target);
@@ -82,16 +69,17 @@ impl<W: Waiter> BackupWriter<'_, W> {
         self.sync_names()?;
         let done = manifest.stage(self.target).and_then(|()| Manifest::commit(self.target));
         done.map_err(|error| self.failed(MANIFEST_NAME, error))?;
-        Ok(Written { backup: Backup { last_sequence, files, bytes, ..self.backup }, segments: manifest.segments, hold })
+        Ok(Backup { last_sequence, files, bytes, ..self.backup })
     }
 
     /// Adds the segments that have records, and returns their entries for the manifest.
-    fn put_segments(&mut self, parts: Vec<Part>) -> Result<(Vec<SegmentEntry>, StdArc<Hold>)> {
+    fn put_segments(&mut self, parts: Vec<Part>) -> Result<Vec<SegmentEntry>> {
         // Do not link the segment with the newest record: either the source or a store opened from the backup may
         // append to it.
         let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));
         let newest = newest.map(|part| part.segment.id);
         let mut left: BTreeMap<_, _> = parts.iter().map(|part| (part.segment.id, (part.sealed, part.end))).collect();
+        let progress = Progress::new("writing the backup", parts.iter().map(|part| part.end).sum());
         let hold = self.log.segments.holds.hold(parts.into_iter().map(|part| part.segment));
         let mut segments = Vec::with_capacity(left.len());
         loop {
@@ -101,10 +89,11 @@ impl<W: Waiter> BackupWriter<'_, W> {
             let may_link = self.transfer == Transfer::Link && sealed.is_some() && newest != Some(id);
             let sealed = self.put_segment(Part { segment: hold.segment(id)?, sealed, end }, &hold, may_link)?;
             segments.extend((sealed.records > 0).then_some(SegmentEntry { id, sealed: Some(sealed) }));
+            progress.add(end);
         }
         segments.sort_by_key(|entry| entry.id);
         self.files.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok((segments, hold))
+        Ok(segments)
     }
 
     fn failed(&self, name: &str, error: std::io::Error) -> Error {
@@ -119,18 +108,14 @@ impl<W: Waiter> BackupWriter<'_, W> {
     fn put_segment(&mut self, part: Part, hold: &Hold, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
-        let (bytes, sealed) = read_checked(self.log, &part, &mut report)?;
+        let (bytes, sealed) = read_checked(&*self.log.storage, self.log.segments.log(), &part, &mut report)?;
         report.check("")?;
+        hold.release(part.segment.id);
         if sealed.records == 0 {
-            hold.release(part.segment.id);
             return Ok(sealed);
         }
         self.backup.records += sealed.records;
         self.files.push(FileEntry::of(&name, &bytes));
-        if self.transfer == Transfer::Later {
-            return Ok(sealed);
-        }
-        hold.release(part.segment.id);
         // Mark the segment as shared before linking it, so that the log never reuses its file. If the link fails, for
         // example across file systems or after a compaction has unlinked the file, the segment is copied.
         if may_link {
@@ -150,12 +135,7 @@ impl<W: Waiter> BackupWriter<'_, W> {
 
     /// Copies a file that does not belong to the engine, such as `identity.json`. Skips a missing file.
     fn put_other(&mut self, name: &str) -> Result<()> {
-        let storage = &self.log.storage;
-        let read = storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));
-        let bytes = match read {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-            read => read.map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error))?,
-        };
+        let Some(bytes) = read_if_exists(&*self.log.storage, name)? else { return Ok(()) };
         self.files.push(FileEntry::of(name, &bytes));
         self.put(name, &bytes, None)
     }
@@ -172,6 +152,19 @@ impl<W: Waiter> BackupWriter<'_, W> {
             file.sync_data()
         });
         written.map_err(|error| self.failed(name, error))
+    }
+}
+
+/// The manifest of a copy with these sealed segments, which has all records up to `last_sequence`.
+pub(super) fn manifest_of_copy(source: Manifest, segments: Vec<SegmentEntry>, last_sequence: u64) -> Manifest {
+    let last = segments.iter().filter_map(|entry| Some(entry.sealed?.last)).fold(last_sequence, u64::max);
+    Manifest { generation: source.generation + 1, durable: last, sealed_through: last, segments, ..source }
+}
+
+pub(super) fn read_if_exists(storage: &dyn Storage, name: &str) -> Result<Option<Vec<u8>>> {
+    match storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?)) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| Error::io(format!("reading {}", storage.path(name).display()), error)),
     }
 }
 

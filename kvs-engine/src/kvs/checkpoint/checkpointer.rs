@@ -83,9 +83,14 @@ impl Checkpointer {
         if has_deltas || self.scheduler.grown_bytes() >= min_bytes {
             // Write a full checkpoint instead of a delta: no request is waiting, and a full checkpoint is the fastest
             // to read.
-            self.last.locked().ends.clear();
-            self.checkpoint(None);
+            self.write_full();
         }
+    }
+
+    /// Writes a full checkpoint without a rate limit. The caller must hold the guard from `Background::begin_job`.
+    pub(in crate::kvs) fn write_full(&self) {
+        self.last.locked().ends.clear();
+        self.checkpoint(None);
     }
 
     fn checkpoint(&self, rate: Option<RateLimiter>) {

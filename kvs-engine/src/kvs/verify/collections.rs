@@ -2,7 +2,7 @@
 //! [Marked](crate::execution::moving) collections are left out.
 
 use std::collections::HashSet;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
 use super::finding::{Finding, FindingKind, Report};
@@ -16,6 +16,7 @@ use crate::interface::scan::Scan;
 use crate::kvs::checkpoint::CHECKPOINT_NAME;
 use crate::kvs::core::{Access, Core};
 use crate::kvs::index::{PAGE_SPACE, TRASH_SPACE};
+use crate::kvs::walk::walk;
 use crate::kvs::{open, scan};
 use crate::log::format::id_of;
 use crate::log::format::manifest::MANIFEST_NAME;
@@ -99,6 +100,11 @@ fn read(core: &Core, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
 
 /// Calls `visit` with each key in these spaces of the index, and with its type.
 fn for_each_key(core: &Core, spaces: Range<usize>, mut visit: impl FnMut(Vec<u8>, Kind) -> Result<()>) -> Result<()> {
+    if core.updater.is_read_only {
+        return walk(&core.reader, spaces, |_| true, &mut |live| {
+            visit(live.part.key.to_vec(), live.part.element.kind).map(ControlFlow::Continue)
+        });
+    }
     let mut request = Scan { values: false, ..Scan::default() };
     loop {
         let page =

@@ -13,6 +13,7 @@ use crate::log::format::{MAX_FILE_BYTES, absence, id_of, name_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
 use crate::storage::{Storage, is_zero, read_all};
+use crate::system::progress::Progress;
 
 /// An unsealed segment, with its bytes.
 struct Open {
@@ -48,6 +49,7 @@ pub(super) fn check_without_manifest(
 pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> Result<()> {
     let mut open = Vec::new();
     let mut expected = manifest.sealed_through + 1;
+    let progress = Progress::new("verifying the data", manifest.sealed_bytes());
     for entry in &manifest.segments {
         let name = name_of(entry.id);
         let path = storage.path(&name);
@@ -66,10 +68,8 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
                 continue;
             }
         };
-        let start = header_bytes_of(&bytes, &manifest.log, entry.id).unwrap_or_else(|| {
-            report.add_damaged_header(&path);
-            scan::next_line(&bytes, 1).unwrap_or(bytes.len())
-        });
+        progress.add(bytes.len() as u64);
+        let start = check_header(&path, &bytes, &manifest.log, entry.id, report);
         match entry.sealed {
             Some(sealed) => check_sealed(&path, &bytes, start, sealed, manifest.holds, report),
             None => {
@@ -81,6 +81,14 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
     }
     check_open(storage, manifest, &open, report);
     Ok(())
+}
+
+/// Checks the header of a segment, and returns where its records begin.
+pub(crate) fn check_header(path: &Path, bytes: &[u8], log: &str, id: u64, report: &mut Report) -> usize {
+    header_bytes_of(bytes, log, id).unwrap_or_else(|| {
+        report.add_damaged_header(path);
+        scan::next_line(bytes, 1).unwrap_or(bytes.len())
+    })
 }
 
 /// The bytes of a file, or the reason why the file is missing.

@@ -133,6 +133,11 @@ struct Version {
 }
 
 impl Manifest {
+    /// The total size of the sealed segments.
+    pub(crate) fn sealed_bytes(&self) -> u64 {
+        self.segments.iter().filter_map(|entry| Some(entry.sealed?.bytes)).sum()
+    }
+
     /// Reads the manifest of the directory; `None` if there is none.
     ///
     /// # Errors

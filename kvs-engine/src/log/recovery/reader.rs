@@ -15,7 +15,9 @@ use crate::log::segments::table::SegmentTable;
 use crate::log::segments::used::read_used;
 use crate::storage::{Storage, read_exact_at};
 use crate::system::parallel;
+use crate::system::progress::Progress;
 use crate::system::sync::Arc;
+use crate::system::sync::atomic::Ordering;
 
 /// A callback that receives all records except the lines that announce a group. Each call passes a batch of records
 /// from one segment, and a table of all listed segments.
@@ -103,11 +105,15 @@ impl Opening<'_> {
         let largest_bytes = segments.iter().map(|(segment, _)| segment.capacity).max().unwrap_or(0).max(1);
         let readers = self.readers.min(usize_of(READ_BYTES / largest_bytes)).max(1);
         let read = |readers| {
+            let progress = Progress::new("indexing the data", segments.iter().map(|(_, sealed)| sealed.bytes).sum());
             parallel::share(segments.len(), readers, |numbers| {
                 // Reuse the buffer for the next file: allocating a new buffer takes as long as reading the file.
                 let mut bytes = Vec::new();
-                let mut segments = numbers.map(|number| &segments[number]);
-                segments.try_for_each(|(segment, sealed)| self.visit_sealed(segment, *sealed, &mut bytes))
+                for (segment, sealed) in numbers.map(|number| &segments[number]) {
+                    self.visit_sealed(segment, *sealed, &mut bytes)?;
+                    progress.add(sealed.bytes);
+                }
+                Ok(())
             })
         };
         // With parallel readers, an error in one segment may be caused by damage in another. So after an error, read
@@ -151,6 +157,7 @@ impl Opening<'_> {
         }
         (self.visit)(&self.table, segment, &batch)?;
         segment.mark_sealed(sealed);
+        segment.was_walked.store(true, Ordering::Relaxed);
         Ok(())
     }
 

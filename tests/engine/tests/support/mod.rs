@@ -3,6 +3,7 @@
 
 #![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
+pub(crate) mod counting;
 pub(crate) mod read_only;
 pub(crate) mod recording;
 pub(crate) mod slow;
