@@ -1,13 +1,15 @@
 //! Compacts the Raft log by purging the entries that the store has applied and fsynced.
 //!
 //! Each compaction keeps the entries that were appended after the previous compaction. A member with a short outage can
-//! therefore catch up from the log.
+//! therefore catch up from the log. While a member is away, the log may grow to the size of the store, beyond which
+//! a copy is cheaper.
 //!
 //! Invariant: a restart or a new member purges no entry that the archive lacks. Only further writes or a full volume do.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_engine::KvsEngine as _;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
@@ -35,10 +37,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
             node.frontend.store.notes.archive().is_none() && node.started_at.elapsed() < ARCHIVER_GRACE;
         let inherited =
             if (is_archive_behind || may_have_archive) && node.frontend.has_space() { 0 } else { initial_bytes };
-        // Keep more entries while a member receives a snapshot, because that member needs all entries after the
-        // snapshot, and while the archive lags. Cap the limit at `free space / 4` bytes, so that the store has space to
-        // grow.
-        let limit = if is_sending_snapshot(&node) || is_archive_behind { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = if is_archive_behind { MAX_LOG_BYTES } else { bytes_for_members(&node) };
+        // The store needs space to grow.
         let limit = limit.min(node.local().free_bytes() / 4).max(1);
         if inherited + appended - appended_at_last_compaction < limit {
             continue;
@@ -68,13 +68,25 @@ pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Whether a member that responds lacks entries that the leader has purged. A member that is down does not count,
-/// because it will get a newer snapshot when it returns.
-fn is_sending_snapshot(node: &Node) -> bool {
+/// The number of bytes between two compactions that the other members need.
+fn bytes_for_members(node: &Node) -> u64 {
     let (contacts, metrics) = (node.network.contacts(), node.raft.metrics());
     let metrics = metrics.borrow_watched();
-    let lacks_entries = |member| metrics.replication.as_ref()?.get(member).map(|last| *last < metrics.purged);
-    contacts.values().any(|contact| lacks_entries(&contact.hello.node) == Some(true))
+    let lacks = |member: &u64, entry| {
+        metrics.replication.as_ref().and_then(|all| all.get(member)).is_some_and(|last| *last < entry)
+    };
+    // A member that receives a snapshot needs all entries after it.
+    if contacts.values().any(|contact| lacks(&contact.hello.node, metrics.purged)) {
+        return MAX_LOG_BYTES;
+    }
+    // Followers keep their entries too, because one of them may be the leader when the member returns.
+    let is_away =
+        |member: &u64| *member != metrics.id && contacts.values().all(|contact| contact.hello.node != *member);
+    if !metrics.membership_config.nodes().any(|(member, _)| is_away(member) || lacks(member, metrics.snapshot)) {
+        return LOG_BYTES;
+    }
+    let store = node.frontend.store.get().stats();
+    (store.live_bytes + store.dead_bytes).clamp(LOG_BYTES, MAX_LOG_BYTES)
 }
 
 /// Whether the next compaction would purge entries that the archive lacks.

@@ -1,5 +1,6 @@
 //! Replication tests, which start several server processes.
 
+mod absence;
 mod applications;
 mod changes;
 mod clients;
