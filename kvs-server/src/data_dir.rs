@@ -3,7 +3,6 @@
 //!
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
-pub(crate) mod absent;
 mod checksums;
 mod choice;
 mod download;
@@ -20,6 +19,7 @@ pub(crate) mod replay;
 pub(crate) mod restored;
 #[cfg(feature = "replication")]
 mod seal;
+pub(crate) mod selected;
 mod small_file;
 #[cfg(feature = "replication")]
 mod standby;

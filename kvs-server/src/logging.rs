@@ -97,10 +97,10 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// The log configuration of subcommands such as `backup`: text format, with only warnings and errors.
+/// The log configuration of subcommands such as `backup`: text format, with only warnings, errors and progress.
 #[must_use]
 pub fn for_commands() -> LogConfig {
-    LogConfig { level: Some("warn".into()), format: Some(LogFormat::Text) }
+    LogConfig { level: Some("warn,progress=info".into()), format: Some(LogFormat::Text) }
 }
 
 #[cfg(test)]

@@ -1,28 +1,28 @@
 //! Defines `Replay`, which applies archived entries to a restored backup.
 //!
-//! Invariant: the store has the time of the last applied entry, and removes no key by itself. By the machine's clock, it
+//! Invariant: the store's clock stands at 0, so it removes no key by itself. By the machine's clock, it
 //! would remove keys whose expiry a later entry extends.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use kvs_engine::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_PAGE_KEYS};
-use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Limits, Options, Result, Scan, SyncPolicy};
+use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
+use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Limits, Options, Result, SyncPolicy};
 use kvs_protocol::archive::EntryName;
 
 use super::group_number;
-use crate::base::keys::RESERVED_PREFIX;
 use crate::storage::entry;
 use crate::storage::state::{Position, Write};
 
 /// The replay waits for the disk after entries of this size, in bytes. The store would queue 128 MiB.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// This is more than a server leaves by default, so that a restore does not rewrite its base.
+const COMPACTION_DEAD_PERCENT: u8 = 55;
 
 /// A restored backup of a member, while entries are applied to it.
 pub struct Replay {
     pub(crate) store: KvStore,
-    clock: Clock,
     group: u64,
     position: Position,
     queued_bytes: usize,
@@ -43,17 +43,17 @@ impl Replay {
     /// # Errors
     /// As [`KvStore::open_with`], and an I/O error if the store is not of a member.
     pub fn open(directory: &Path) -> Result<Self> {
-        let clock = Clock::new(|| 0);
         let options = Options {
             limits: Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() },
             sync: SyncPolicy::Os,
-            clock: clock.clone(),
+            clock: Clock::new(|| 0),
+            compaction_dead_percent: COMPACTION_DEAD_PERCENT,
             remove_expired: Some(Arc::new(|_, completion| completion.complete(Err(Error::Closed)))),
             ..Options::default()
         };
         let store = KvStore::open_with(directory, options)?;
         let (group, position) = (group_number(&store)?, Position::of(&store)?.unwrap_or_default());
-        Ok(Self { store, clock, group, position, queued_bytes: 0 })
+        Ok(Self { store, group, position, queued_bytes: 0 })
     }
 
     /// The last entry that the store contains.
@@ -82,7 +82,6 @@ impl Replay {
             return Ok(false);
         }
         self.store.apply_entries(vec![write.steps])?;
-        self.clock.advance_to(position.at);
         (self.position, self.queued_bytes) = (position, self.queued_bytes + line.len());
         if self.queued_bytes >= MAX_QUEUED_BYTES {
             self.queued_bytes = 0;
@@ -110,19 +109,8 @@ impl Replay {
     /// The errors of the store.
     pub fn finish(self, now: u64) -> Result<Replayed> {
         self.store.flush()?;
-        let mut scan = Scan { max_keys: MAX_PAGE_KEYS, values: false, ..Scan::default() };
-        let mut totals = Replayed::default();
-        loop {
-            let (page, _) = self.store.scan_stored(&scan, false)?;
-            for entry in page.entries.iter().filter(|entry| !entry.key.starts_with(RESERVED_PREFIX)) {
-                let end = self.store.ends_at(entry)?.unwrap_or(u64::MAX);
-                if end > self.position.at {
-                    totals.keys += 1;
-                    totals.expired_keys += u64::from(end <= now);
-                }
-            }
-            let Some(next) = page.next else { return self.store.close().map(|()| totals) };
-            scan.after = Some(next);
-        }
+        let [ended, ended_by_now] = self.store.count_expired([self.position.at, now])?;
+        let keys = (self.store.count()? - ended).saturating_sub(self.store.group_keys());
+        self.store.close().map(|()| Replayed { keys, expired_keys: ended_by_now.saturating_sub(ended) })
     }
 }

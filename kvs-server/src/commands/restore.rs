@@ -29,7 +29,7 @@ use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
 use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
 use crate::data_dir::standby_status::StandbyStatus;
-use crate::data_dir::{DataDir, absent, own_archive};
+use crate::data_dir::{DataDir, own_archive, selected};
 use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
@@ -88,7 +88,8 @@ pub struct Restore {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(..i64::from(MAX_SHARDS)))]
     shard: Option<u32>,
 
-    /// The keys that a client will take from the data. Only their flushes count, and the result says which are absent
+    /// The keys that a client will take from the data. Only their flushes count, the data may lack all others, and the
+    /// result says which are absent
     #[arg(long, hide = true, env = selection::VARIABLE)]
     #[arg(value_parser = |text: &str| serde_json::from_str::<Selection>(text))]
     select: Option<Selection>,
@@ -283,7 +284,21 @@ impl Restore {
         let _admin = self.admin_addr.map(|addr| Admin::of_standby(addr, store, Arc::clone(&status))).transpose()?;
         let standby = self.standby.map(|name| (name, &*status));
         let database = self.select.as_ref().map(|selection| selection.database);
-        let request = RestoreRequest { from: &from, source, database, standby, from_store, to, sha256, store, shard };
+        // Data that a store will serve must be whole, whatever the environment says.
+        let selection = self.select.as_ref().filter(|_| !self.replace && !self.if_empty && standby.is_none());
+        let is_opened_next = selection.is_some();
+        let request = RestoreRequest {
+            from: &from,
+            source,
+            database,
+            standby,
+            from_store,
+            to,
+            sha256,
+            store,
+            shard,
+            is_opened_next,
+        };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             self.repeat_choice(to);
             let text = format!(
@@ -307,8 +322,8 @@ impl Restore {
         }
         let until = point.as_ref().map(|point| point.until.to_string());
         let at_ms = point.as_ref().map_or(0, |point| point.at);
-        let selection = self.select.as_ref().filter(|_| totals.is_some());
-        let absent = selection.map(|selection| absent::find(to, selection, at_ms)).transpose()?;
+        let selection = selection.filter(|_| totals.is_some());
+        let absent = selection.map(|selection| selected::keep_only(to, selection, at_ms)).transpose()?;
         let choice = Choice { backup: newest.then(|| backup.name()), until, shards, absent };
         self.write_choice(&choice, replayed.map_or(0, |replayed| replayed.expired_keys));
         Ok(match (totals.clone(), point.zip(replayed)) {

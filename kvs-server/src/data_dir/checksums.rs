@@ -34,21 +34,22 @@ pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<String, Se
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// Checks every listed file of a backup. `locate` returns the place from which a file is read: the backup or a copy.
-pub(super) fn verify(
-    backup: &Location,
-    checksums: &Checksums,
-    locate: impl Fn(&str) -> Location,
-) -> Result<(), ServerError> {
+/// Checks every listed file of a backup.
+pub(super) fn verify(backup: &Location, checksums: &Checksums) -> Result<(), ServerError> {
     for (name, wanted) in &checksums.0 {
-        let (file, source) = (backup.join(name), locate(name));
-        let found = if_exists(sha256_of(&source)).map_err(failed("cannot read", &source.shown()))?;
+        let file = backup.join(name);
+        let found = if_exists(sha256_of(&file)).map_err(failed("cannot read", &file.shown()))?;
         let found = found.ok_or_else(|| damaged(&file, "this file of the backup is missing"))?;
-        if found != *wanted {
-            return Err(damaged(&file, &format!("it has SHA-256 {found}, but the backup lists {wanted}")));
+        if let Some(reason) = mismatch(&found, wanted) {
+            return Err(damaged(&file, &reason));
         }
     }
     Ok(())
+}
+
+/// Why a file with the SHA-256 `found` is damaged, if it is.
+pub(super) fn mismatch(found: &str, wanted: &str) -> Option<String> {
+    (found != wanted).then(|| format!("it has SHA-256 {found}, but the backup lists {wanted}"))
 }
 
 /// The error for a damaged file of a backup.

@@ -1,45 +1,71 @@
 //! Copies and checks the files of a backup. The engine reads the objects of a bucket through `BucketStorage`, and copies and checks them as
-//! it does for a directory. The SHA-256 checksums are then compared with the copy, so the data is downloaded only once.
+//! it does for a directory. The SHA-256 checksums are compared during the copy, so the data is read only once.
 //!
 //! Invariant: only the engine creates files, and it refuses names that contain a path.
 
+use std::cell::RefCell;
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kvs_engine::backup::{Restored, restore_storage};
+use kvs_engine::backup::{Restored, Restorer};
 use kvs_engine::storage::{RealStorage, Storage, StorageFile};
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::{Location, Reader};
-use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums};
+use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums, to_hex};
 
-use super::checksums::{damaged, verify};
+use super::checksums::{damaged, mismatch, verify};
 use super::small_file::failed;
+use crate::digest::digest;
 use crate::error::ServerError;
 
-/// Restores `backup` into the directory `scratch`, and checks every byte.
-pub(super) fn restore(backup: &Location, checksums: &Checksums, scratch: &Path) -> Result<Restored, ServerError> {
+/// Restores `backup` into the directory `scratch`, and checks every byte. See [`Restorer::is_opened_next`].
+pub(super) fn restore(
+    backup: &Location,
+    checksums: &Checksums,
+    scratch: &Path,
+    is_opened_next: bool,
+) -> Result<Restored, ServerError> {
+    // Check the file list first, because it decides which files are created. It is the only file that is not copied.
+    let (mut list, mut others) = (Checksums::default(), checksums.clone());
+    list.0.extend(others.0.remove_entry(LIST_NAME));
+    verify(backup, &list)?;
+    let unchecked = RefCell::new(others);
+    let check = &|name: &str, content: &[u8]| {
+        let wanted = unchecked.borrow_mut().0.remove(name);
+        let Some(reason) = wanted.and_then(|wanted| mismatch(&to_hex(&digest(content)), &wanted)) else {
+            return Ok(());
+        };
+        Err(kvs_engine::Error::Corruption { file: backup.join(name).shown(), offset: 0, sequence: 0, reason })
+    };
+    let restored =
+        copy(&Restorer { check, is_opened_next }, backup, checksums, scratch).map_err(|error| match error {
+            ServerError::Engine(kvs_engine::Error::Corruption { file, reason, .. }) if !checksums.0.is_empty() => {
+                ServerError::DamagedBackup { file, reason }
+            }
+            error => error,
+        })?;
+    verify(backup, &unchecked.borrow()).map(|()| restored)
+}
+
+fn copy(
+    restorer: &Restorer<'_>,
+    backup: &Location,
+    checksums: &Checksums,
+    scratch: &Path,
+) -> Result<Restored, ServerError> {
     if let Location::Local(path) = backup {
-        verify(backup, checksums, |name| backup.join(name))?;
-        match kvs_engine::backup::restore(path, scratch) {
+        match restorer.restore(path, scratch) {
             // Another restore reads this backup. A copy that is compared with the checksums needs no lock.
             Err(kvs_engine::Error::Locked { .. }) if !checksums.0.is_empty() => {}
             restored => return Ok(restored?),
         }
     }
-    // Check the file list first, because it decides which files are created. It is the only file that is not copied.
-    let (mut list, mut others) = (Checksums::default(), checksums.clone());
-    list.0.extend(others.0.remove_entry(LIST_NAME));
-    verify(backup, &list, |name| backup.join(name))?;
     let target = RealStorage::create(scratch).map_err(failed("cannot create", scratch))?;
-    let restored = restore_storage(&BucketStorage(backup.clone()), &target).map_err(|error| match error {
-        kvs_engine::Error::Corruption { file, reason, .. } => ServerError::DamagedBackup { file, reason },
-        error => error.into(),
-    })?;
-    if list.0.is_empty() || others.0.len() as u64 != restored.files {
+    let restored = restorer.restore_storage(&BucketStorage(backup.clone()), &target)?;
+    if !checksums.0.contains_key(LIST_NAME) || checksums.0.len() as u64 != restored.files + 1 {
         return Err(damaged(&backup.with_suffix(CHECKSUMS_SUFFIX), "it does not list the files of the backup"));
     }
-    verify(backup, &others, |name| Location::Local(scratch.join(name)))?;
     Ok(restored)
 }
 

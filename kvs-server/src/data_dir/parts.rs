@@ -40,7 +40,7 @@ impl Source {
         })?;
         if let Some(checksum) = checksums.0.get(LIST_NAME).filter(|_| list.is_some()) {
             let of_list = Checksums([(LIST_NAME.to_owned(), checksum.clone())].into());
-            checksums::verify(&location, &of_list, |name| location.join(name))?;
+            checksums::verify(&location, &of_list)?;
         }
         Ok(Self { location, list, checksums })
     }

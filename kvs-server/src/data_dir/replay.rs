@@ -49,7 +49,7 @@ impl Log {
         for base in &self.part.bases {
             let copied = Source::open(self.directory.base(base.from), None).and_then(|source| {
                 let (backup, checksums) = source.part(None)?.expect("a whole backup is its own part");
-                download::restore(&backup, &checksums, scratch)
+                download::restore(&backup, &checksums, scratch, true)
             });
             match copied {
                 Ok(restored) => return Ok((restored, base)),
@@ -66,7 +66,15 @@ impl Log {
     fn replay(&self, base: &Base, store: &Path) -> Result<Replayed, ServerError> {
         let mut replay = self.open(base, store)?;
         let first = replay.last().index;
-        self.advance(&mut replay, (base.from_at, base.lead_ms), |_| ())?;
+        // The replay ends at a time or at an entry, and only that end is known.
+        let (by_time, Part { last, until, .. }) = (self.part.until < u64::MAX, &self.part);
+        let position = |replay: &kvs_raft::Replay| if by_time { replay.time() } else { replay.last().index };
+        let counted = std::cell::Cell::new(position(&replay));
+        let total = if by_time { until } else { last }.saturating_sub(counted.get());
+        let progress = kvs_engine::Progress::new("replaying the log", total);
+        self.advance(&mut replay, (base.from_at, base.lead_ms), |replay| {
+            progress.add(position(replay).saturating_sub(counted.replace(position(replay))));
+        })?;
         let entries = replay.last().index - first;
         let kvs_raft::Replayed { keys, expired_keys } = replay.finish(kvs_objects::archive::time::now())?;
         Ok(Replayed { entries, keys, expired_keys })

@@ -106,6 +106,8 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) store: Option<&'a str>,
     /// The shard whose part is wanted. Without it, the backup must have no parts.
     pub(crate) shard: Option<u32>,
+    /// Whether the caller opens the restored store, which reads all of it back.
+    pub(crate) is_opened_next: bool,
 }
 
 /// A completed restore.
@@ -229,7 +231,9 @@ impl RestoreRequest<'_> {
                 let cause = "this server was built without replication, which --standby needs";
                 return Err(ServerError::Configuration(cause.into()));
             }
-            (Some((backup, checksums)), _) => (Some(download::restore(backup, checksums, scratch)?), None),
+            (Some((backup, checksums)), _) => {
+                (Some(download::restore(backup, checksums, scratch, self.is_opened_next)?), None)
+            }
             (None, Some(log)) => Some(log.restore(scratch)?).unzip(),
             (None, None) => RealStorage::create(scratch).map(|_| (None, None)).map_err(&failed)?,
         };
