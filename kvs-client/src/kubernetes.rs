@@ -18,6 +18,7 @@ mod in_place;
 mod job;
 mod logs;
 mod nodes;
+mod progress;
 mod recover;
 mod repair;
 mod replace_volumes;

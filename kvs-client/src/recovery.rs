@@ -4,4 +4,4 @@ pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod history;
 pub(crate) mod restore;
-mod server_program;
+pub(crate) mod server_program;

@@ -158,7 +158,7 @@ pub(crate) struct WaitFlags {
     /// Return immediately instead of waiting for completion
     #[arg(long, env = "KVS_KUBECTL_NO_WAIT", value_parser = BoolishValueParser::new())]
     no_wait: bool,
-    /// The maximum time to wait for completion
+    /// The maximum time to wait for completion. A restore of some keys continues while it makes progress
     #[arg(long, value_name = "SECONDS", default_value_t = 300, env = "KVS_KUBECTL_WAIT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     wait: u64,
@@ -351,7 +351,7 @@ pub(crate) struct DrillFlags {
     /// The size of the scratch store's volume, such as 2Gi; by default that of the store
     #[arg(long, value_name = "SIZE", env = "KVS_DRILL_SIZE")]
     pub(crate) size: Option<String>,
-    /// The maximum time to wait for the list of backups, and then for the restore
+    /// The maximum time to wait for the list of backups, and then for progress of the restore
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_DRILL_WAIT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) wait: u64,

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::backup::State;
 use super::backups::Reader;
+use super::progress::RestoreProgress;
 use super::source::{Data, Request};
 use super::target::Target;
 use crate::arguments::RestoreFlags;
@@ -70,7 +71,14 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
         Source::Backup => "backup",
     };
     let (awaited, next) = (format!("{id} is ready with the data of {backup} {from}"), id.plugin("doctor"));
-    let poll = async || Ok(cluster.store(&id.name).await?.ready());
+    let progress = RestoreProgress::default();
+    let poll = async || {
+        let store = cluster.store(&id.name).await?;
+        if store.ready().is_err() {
+            progress.follow_store(cluster, &cluster.pods(&store.selector()).await.unwrap_or_default()).await;
+        }
+        Ok(store.ready())
+    };
     cluster.wait_for(&awaited, limit, &next, poll).await?;
     object["done"] = true.into();
     output.report(&awaited, &object)

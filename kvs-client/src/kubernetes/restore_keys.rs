@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::backups::{Reader, default_image};
 use super::job::{self, Job};
+use super::progress::allowance;
 use super::scratch::{self, Scratch};
 use super::shards;
 use super::source::{Data, Request};
@@ -31,7 +32,7 @@ use crate::recovery::restore::KeyRestore;
 use crate::transfer::export;
 use crate::transfer::import::OldKeys;
 
-/// A scratch store outlives `--wait` by at most this time.
+/// A scratch store outlives `--wait` and the allowance for its size by at most this time.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Prints the plan and, if the user agrees, carries it out.
@@ -82,7 +83,8 @@ pub(super) async fn run(
     restore.begin(&data.description, &needs, data.flush_lines()).await?;
 
     let (old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
-    let owner = Job::create(cluster, &owner(store, scratch.name(), &image, limit + EXPORT_LIMIT)).await?;
+    let life = limit + allowance(data.listed.bytes) + EXPORT_LIMIT;
+    let owner = Job::create(cluster, &owner(store, scratch.name(), &image, life)).await?;
     let mut security = Security::default();
     security.token_file = connection.security.token_file.clone().filter(|_| spec["auth"]["generateToken"] != true);
     let export = async {

@@ -13,6 +13,7 @@ use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
 
 use super::job::{ADMISSION_ADVICE, Job};
+use super::progress::RestoreProgress;
 use super::restore;
 use super::target::Target;
 use crate::cluster::{ClusterError, StoreName};
@@ -82,16 +83,19 @@ impl<'a> Scratch<'a> {
         Ok((result?, deleted))
     }
 
-    /// Waits until all shards serve. Returns the sum of the reports of their restores.
+    /// Waits until all shards serve, or their restores make no progress for `limit`.
+    /// Returns the sum of the reports of their restores.
     pub(super) async fn wait_until_ready(&self, source: &Target, limit: Duration) -> Result<Report, Error> {
         let (Self { cluster, stores, .. }, scratch) = (self, self.name());
         let mut reports = vec![None; stores.len()];
-        let poll = async || {
+        let progress = RestoreProgress::default();
+        let mut poll = async || {
             for (name, report) in stores.iter().zip(&mut reports) {
                 let store = cluster.store_if_any(name).await?;
                 // The operator may replace the pod that has restored the data.
                 let pods = cluster.pods(&store.selector()).await.unwrap_or_default();
                 *report = report.take().or_else(|| pods.iter().find_map(report_of));
+                progress.follow_store(cluster, &pods).await;
                 let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
                 if let Some(degraded) = store.condition(ConditionType::Degraded).filter(is_final) {
                     let mut cause =
@@ -108,7 +112,8 @@ impl<'a> Scratch<'a> {
                 store.condition(ConditionType::Progressing).filter(|found| found.reason == reasons::MOVING_SLOTS);
             Ok(moving.map_or_else(|| store.ready(), |moving| Err(moving.summary())))
         };
-        cluster.wait_or_give_up(&format!("the scratch store {scratch} is ready"), limit, poll).await?;
+        let awaited = format!("the scratch store {scratch} is ready");
+        progress.while_advancing(async || cluster.wait_or_give_up(&awaited, limit, &mut poll).await).await?;
         let mut sum = Report::default();
         for report in reports.into_iter().flatten() {
             sum.add(report);

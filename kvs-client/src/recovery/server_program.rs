@@ -21,3 +21,8 @@ pub(super) fn command() -> Command {
 pub(super) fn cannot_run(error: &io::Error) -> Error {
     Error::Data(format!("cannot run {SERVER}, which reads the old data: {error}; install it beside this program"))
 }
+
+/// The text of a line of the server's log, if that line reports the progress of long work.
+pub(crate) fn progress_in(line: &str) -> Option<&str> {
+    line.split_once(" INFO progress: ").map(|(_, progress)| progress.trim_end())
+}

@@ -19,6 +19,7 @@ use crate::connection::api_server::{Cluster, StoreObject};
 use crate::error::Error;
 use crate::kubernetes::backups::name_on_volumes;
 use crate::kubernetes::job::{self, Job, State};
+use crate::kubernetes::progress::RestoreProgress;
 use crate::kubernetes::shards;
 use crate::kubernetes::target::Target;
 
@@ -79,6 +80,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
     }
     let mounts_backup = plan.step == Step::Prepare && !Target::of_spec(&plan.target).is_bucket();
     let mut waiting_since = BTreeMap::new();
+    let restores = RestoreProgress::default();
     let poll = async || {
         if record::unfinished(&cluster.store(&id.name).await?).as_ref() != Some(plan) {
             return Ok(Ok(Ending::Outdated));
@@ -100,6 +102,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &StoreObject, 
                 }
                 State::Refused(cause) if waited() > SCHEDULING_LIMIT => cause,
                 State::InProgress(state) | State::NoNode(state) | State::Refused(state) => {
+                    restores.follow(cluster, &cluster.pods(&job.selector()).await.unwrap_or_default(), CONTAINER).await;
                     progress.get_or_insert_with(|| format!("Job {}: {state}", job.name));
                     continue;
                 }

@@ -7,23 +7,28 @@ use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
 
 use kvs_objects::selection::{self, Selection};
 use serde::Deserialize;
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
 use super::Report;
 use crate::error::{Error, cannot_write};
 use crate::interrupt::DeferredSignals;
-use crate::recovery::server_program::{self, SERVER, cannot_run};
+use crate::output::print_info;
+use crate::recovery::server_program::{self, SERVER, cannot_run, progress_in};
 use crate::transfer::import::OldKeys;
 
 /// The start of the directory's name.
 const PREFIX: &str = "kvs-client-scratch-";
 /// The file for the server's standard error. It is created once the directory is locked.
 const ERRORS: &str = "errors";
+/// How often that file is checked for progress.
+const PROGRESS_CHECK: Duration = Duration::from_secs(1);
 
 pub(super) struct Scratch {
     directory: TempDir,
@@ -98,17 +103,31 @@ impl Scratch {
         let errors = self.path(ERRORS);
         let child = command.stderr(File::create(&errors).map_err(|error| cannot_write(&errors, &error))?).spawn();
         let mut child = child.map_err(|error| cannot_run(&error))?;
-        let status = self.signals.interruptible(async { child.wait().await.map_err(Error::Runtime) }).await;
+        let status = self.signals.interruptible(wait_with_progress(&mut child, &errors)).await;
         if status.is_err() {
             // It fails only if the server has exited.
             let _ = child.kill().await;
         }
         let (status, said) = (status?, fs::read_to_string(errors).unwrap_or_default());
-        let cause = said.lines().last().map_or_else(
+        let cause = said.lines().rfind(|line| progress_in(line).is_none()).map_or_else(
             || format!("{SERVER} ended with {status}; check the free space of --scratch-dir"),
             str::to_owned,
         );
         if status.success() { Ok(()) } else { Err(Error::Data(format!("nothing was restored: {cause}"))) }
+    }
+}
+
+/// Waits for the server, and prints the progress that it writes into its log.
+async fn wait_with_progress(server: &mut Child, log: &Path) -> Result<ExitStatus, Error> {
+    let mut printed = 0;
+    loop {
+        if let Ok(status) = tokio::time::timeout(PROGRESS_CHECK, server.wait()).await {
+            return status.map_err(Error::Runtime);
+        }
+        for progress in fs::read_to_string(log).unwrap_or_default().lines().filter_map(progress_in).skip(printed) {
+            print_info(progress);
+            printed += 1;
+        }
     }
 }
 
