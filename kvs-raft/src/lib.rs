@@ -118,6 +118,8 @@ pub use archive::stopped::StoppedLog;
 pub use group::health::Health;
 #[doc(hidden)]
 pub use group::recover::found_at_next_start;
+#[doc(hidden)]
+pub use group::recover::has_found_damage;
 pub use group::recover::leave_at_next_start;
 #[doc(hidden)]
 pub use group::repair::MemberRepair;

@@ -18,6 +18,8 @@ use kvs_server::{
 
 /// Up to this memory limit, freed buffers are worth less than the memory that they hold.
 const SMALL_MEMORY_BYTES: usize = 1 << 30;
+const MEMBER_ADVICE: &str = "start this member again, and it gets a new copy if the others are intact; if it keeps \
+                             exiting, keep its files, and follow the runbook KvsMembersDamaged";
 
 fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
@@ -54,7 +56,9 @@ fn main() -> ExitCode {
 fn serve(arguments: Arguments) -> ExitCode {
     let mut termination_log = arguments.termination_log();
     let source = Source::of(arguments);
+    let mut has_other_members = false;
     let result = source.settings().and_then(|settings| {
+        has_other_members = settings.replication.as_ref().is_some_and(|group| group.members.len() > 1);
         termination_log.clone_from(&settings.termination_log);
         start_logging(&settings.log)?;
         raise_limit();
@@ -65,7 +69,13 @@ fn serve(arguments: Arguments) -> ExitCode {
         run(settings, source, &Stop::default())
     });
     let Err(error) = result else { return ExitCode::SUCCESS };
-    print_error(&error.to_string());
+    print_error(&match &error {
+        // The engine advises a restore, which would take the whole group back.
+        ServerError::Engine(kvs_engine::Error::Corruption { file, offset, sequence, reason }) if has_other_members => {
+            format!("{}: corruption at byte {offset} (sequence {sequence}): {reason}; {MEMBER_ADVICE}", file.display())
+        }
+        error => error.to_string(),
+    });
     if let Some(path) = termination_log {
         error.write_termination_log(&path);
     }

@@ -53,6 +53,8 @@ pub(crate) const STAMP_LEVEL: u32 = 12;
 
 /// The level from which a leader holds the jobs that clients take.
 pub(crate) const HOLD_LEVEL: u32 = 12;
+/// From this level on, a member scrubs its store when another one reports damage.
+pub(crate) const SCRUB_LEVEL: u32 = 12;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

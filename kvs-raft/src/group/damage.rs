@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use kvs_engine::{Error, KvsEngine as _};
 
+use crate::base::level::SCRUB_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
 use crate::group::hand_over::successor;
@@ -89,6 +90,9 @@ pub(crate) fn count(node: &Node) -> u64 {
 /// Names each damaged member, and says what happens next.
 pub(super) fn warnings(node: &Node) -> Vec<String> {
     let next = match count(node) {
+        1 if node.network.contacts().values().any(|contact| contact.hello.level() < SCRUB_LEVEL) => {
+            "it gets no new copy until all members are upgraded, because an older version has no scrub"
+        }
         1 if node.own.members.len() > 2 => "it gets a new copy when all other members are up and have passed a scrub",
         _ => "no member gets a new copy automatically; follow the runbook KvsMembersDamaged",
     };

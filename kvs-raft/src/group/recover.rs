@@ -42,6 +42,12 @@ pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
+/// Whether the member in a data directory has found damage, and has not received a new copy yet.
+#[must_use]
+pub fn has_found_damage(data: &Path) -> bool {
+    LocalState::new(data.join(DIRECTORY), None).damaged.is_set()
+}
+
 /// Makes a restored directory that of a member which founds a new group at its next start, even if it has no keys.
 ///
 /// # Errors

@@ -27,13 +27,17 @@ impl Recover {
             )),
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
-        let text = format!(
+        let mut text = format!(
             "restart the server of {place}: it will leave its group and start a new group with its own data\n\
              writes that only other members have will be lost, and these members need empty data directories to join\n\
              if the store was handed over to a standby, the server refuses to start instead\n\
              if the group still has a majority, this splits it in two; to cancel, delete {place}/raft/LEAVE before the \
              restart"
         );
+        if kvs_raft::has_found_damage(&self.data_dir) {
+            text += "\nwarning: this member has damaged data; cancel and recover an intact member, or run `repair` on this \
+                     one before the restart; see the runbook KvsMembersDamaged";
+        }
         succeed(out, &text)
     }
 }

@@ -123,7 +123,9 @@ fn a_store_that_two_damaged_members_have_stopped_is_recovered_without_a_loss() {
     restart(&members, damaged[0]);
     wait_for_warnings(&members, intact, &damaged);
     command(&members, intact, &[&["MSET", "fatal", "write"], RECORDS.as_flattened()].concat());
-    damaged.into_iter().for_each(|number| assert_eq!(members.take(number).wait().0.code(), Some(65)));
+    for (status, log) in damaged.map(|number| members.take(number).wait()) {
+        assert!(status.code() == Some(65) && log.contains("start this member again"), "{log}");
+    }
     poll("the status has the last entries", || members.warnings(intact).contains("its last entry is").then_some(()));
     wait_for_warnings(&members, intact, &damaged);
 
@@ -133,7 +135,7 @@ fn a_store_that_two_damaged_members_have_stopped_is_recovered_without_a_loss() {
     // Without an intact member, this would be the way out.
     let (code, refusal) = members.run_on_data(damaged[0], &["repair"]);
     assert!(code == Some(2) && refusal.contains("new copy"), "{refusal}");
-    members.run_on_data(damaged[0], &["recover"]);
+    assert!(members.run_on_data(damaged[0], &["recover"]).1.contains("this member has damaged data"));
     let (code, report) = members.run_on_data(damaged[0], &["repair"]);
     assert!(code != Some(2) && report.contains("would save: "), "{report}");
 
