@@ -10,7 +10,7 @@ const assert = require("node:assert");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { workOff } = require("./queues/backlog");
 const { cutOffLeader, freezeLeader, killFollower, killLeader, noFault, restartAll, stopWorkers, vanishWorkers } = require("./queues/faults");
-const { countLosses } = require("./queues/losses");
+const { LIBRARIES, countLosses } = require("./queues/losses");
 const { Network } = require("./queues/network");
 const { HOST, group, print, removeAll, run, whole } = require("./queues/servers");
 const { valkey } = require("./queues/valkey");
@@ -20,6 +20,8 @@ const [JOBS, SCENARIO, SYSTEM] = [Number(process.argv[2]), ...process.argv.slice
 const MIN_JOBS = 1000;
 const JOBS_PER_FAULT = 500;
 const RATE_ROUNDS = 3;
+// Celery is five times slower, so both libraries work for about the same time.
+const RATE_JOBS = { Sidekiq: JOBS, Celery: Math.ceil(JOBS / 5) };
 const SERVICE_PORT = 4300;
 const PROBE_MS = 1000;
 
@@ -78,8 +80,9 @@ async function printLosses(network, title, scenario) {
 // The systems take turns, so that a change of the machine's speed affects both.
 async function printRates() {
   print("rate", ["jobs/s without", "with", "ratio", "CPU ms without", "with"]);
-  for (const name of cycle(["Sidekiq", "Celery"], 2 * RATE_ROUNDS)) {
-    const measure = (system) => onEmpty(system, () => workOff(system, name, Math.ceil(JOBS / 5)));
+  const names = LIBRARIES.filter((name) => name in RATE_JOBS);
+  for (const name of cycle(names, names.length * RATE_ROUNDS)) {
+    const measure = (system) => onEmpty(system, () => workOff(system, name, RATE_JOBS[name]));
     const [plain, held] = [await measure(SYSTEMS.plain), await measure(SYSTEMS.redeliver)];
     const fractions = [held.rate / plain.rate, plain.cpuMs, held.cpuMs].map((figure) => figure.toFixed(2));
     print(`  ${name}`, [Math.round(plain.rate), Math.round(held.rate), ...fractions]);

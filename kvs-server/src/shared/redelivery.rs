@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::settings::queues::{Queues, covers};
 
 /// The maximum number of confirmations in one request.
-const CONFIRMATIONS_OF_BATCH: usize = 256;
+pub(crate) const CONFIRMATIONS_OF_BATCH: usize = 256;
 
 pub(crate) struct Redelivery {
     pub(crate) names: Queues,

@@ -84,4 +84,4 @@ async function countLosses(system, network, { faults, jobs, ...pace }) {
   return libraries;
 }
 
-module.exports = { JOB_BYTES, WORKERS, countLosses };
+module.exports = { JOB_BYTES, LIBRARIES, WORKERS, countLosses };
