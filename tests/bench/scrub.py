@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from stores import DIRECTORY, SERVER, leads, running, status, wait_for
+from stores import DIRECTORY, SERVER, leads, memory_limit, request, running, status, wait_for
 
 VALUE_BYTES, KEYS_IN_REQUEST = 1000, 500
 KEYS, ROUNDS = int(sys.argv[3]) * 1000, int(sys.argv[4])
@@ -27,23 +27,15 @@ PAUSE_SECONDS = 0.0005
 
 @contextmanager
 def server(data: str, limit_bytes: int) -> Iterator[socket.socket]:
-    """Runs a server in a cgroup, whose limit includes the page cache."""
-    is_v2 = Path("/sys/fs/cgroup/cgroup.controllers").exists()
-    group = Path("/sys/fs/cgroup", "" if is_v2 else "memory", f"kvs-scrub-{os.getpid()}")
     flags = [f"--data-dir={data}", "--addr=127.0.0.1:4301", "--admin-addr=127.0.0.1:6301"]
-    group.mkdir()
-    try:
-        (group / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(str(limit_bytes))
-        with running("sh", "-c", 'echo $$ >"$0" && exec "$@"', group / "cgroup.procs", SERVER, *flags):
-            wait_for("the server", lambda: leads(0))
-            with socket.create_connection(("127.0.0.1", 4301)) as client:
-                yield client
-    finally:
-        wait_for("the end of the cgroup", lambda: group.rmdir() is None)
+    with memory_limit("scrub", limit_bytes) as limited, running(*limited, SERVER, *flags):
+        wait_for("the server", lambda: leads(0))
+        with socket.create_connection(("127.0.0.1", 4301)) as client:
+            yield client
 
 
 def ask(client: socket.socket, words: list[str], expected: bytes) -> None:
-    client.sendall((f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode())
+    client.sendall(request(*words))
     reply = b""
     while reply != expected:
         part = client.recv(len(expected))

@@ -1,6 +1,7 @@
 """Runs stores on loopback for a benchmark whose first two arguments are PROGRAMS and DIRECTORY."""
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -12,7 +13,11 @@ from pathlib import Path
 
 PROGRAMS, DIRECTORY = Path(sys.argv[1]).resolve(), sys.argv[2]
 SERVER, CLIENT = PROGRAMS / "kvs-server", PROGRAMS / "kvs-client"
-PATIENCE_SECONDS = 120
+PATIENCE_SECONDS = 300
+
+
+def request(*words: str) -> bytes:
+    return (f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode()
 
 
 def wait_for(what, look):
@@ -41,6 +46,19 @@ def leads(member: int) -> bool:
 def wait_until_archived() -> None:
     now = time.time() * 1000
     wait_for("the archive", lambda: (status(0)["replication"].get("archive", {}).get("rangeMs") or [0, 0])[1] > now)
+
+
+@contextmanager
+def memory_limit(name: str, limit_bytes: int) -> Iterator[list[str]]:
+    """Creates a cgroup, whose limit includes the page cache. Yields the words that start a command in it."""
+    is_v2 = Path("/sys/fs/cgroup/cgroup.controllers").exists()
+    group = Path("/sys/fs/cgroup", "" if is_v2 else "memory", f"kvs-{name}-{os.getpid()}")
+    group.mkdir()
+    try:
+        (group / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(str(limit_bytes))
+        yield ["sh", "-c", 'echo $$ >"$0" && exec "$@"', str(group / "cgroup.procs")]
+    finally:
+        wait_for("the end of the cgroup", lambda: group.rmdir() is None)
 
 
 @contextmanager

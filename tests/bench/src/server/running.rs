@@ -6,6 +6,7 @@
 //! loopback.
 
 use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -14,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use kvs_bench::{Result, machine};
 use kvs_load::{ControlGroup, Group, Load, Reply, Watched, Wire, keys};
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -112,12 +114,12 @@ impl Running {
         Ok(total)
     }
 
-    /// Reads the files of our servers into the page cache. Some machines drop idle pages although memory is free, and a
-    /// slow disk would then measure that setting.
-    pub fn cache_files(&self) -> Result<()> {
+    /// Reads the records of our servers into the page cache, and evicts the zeros after them. Some machines drop idle
+    /// pages although memory is free, and a slow disk would then measure that setting.
+    pub fn cache_records(&self) -> Result<()> {
         for server in std::iter::once(self).chain(&self.followers) {
             if server.contestant == Contestant::Ours {
-                read_files(&server.directory.join("data"))?;
+                cache_records(&server.directory.join("data"))?;
             }
         }
         Ok(())
@@ -311,14 +313,15 @@ fn file_bytes(directory: &Path, extension: &str) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Reads the files in a directory and its subdirectories, except those that a compaction deletes meanwhile.
-fn read_files(directory: &Path) -> Result<()> {
+/// Caches the segments in a directory and its subdirectories, except those that a compaction deletes meanwhile.
+fn cache_records(directory: &Path) -> Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
-            read_files(&path)?;
-        } else if let Ok(mut file) = File::open(&path) {
-            std::io::copy(&mut file, &mut std::io::sink())?;
+            cache_records(&path)?;
+        } else if let Ok(file) = File::open(&path) {
+            let record_bytes = BufReader::new(&file).skip_until(0)?;
+            posix_fadvise(&file, record_bytes.try_into()?, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
         }
     }
     Ok(())

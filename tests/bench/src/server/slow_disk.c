@@ -1,7 +1,8 @@
 /* A FUSE file system with one file, `disk`, whose bytes are in memory. Each read of it takes a millisecond, and many
  * requests can wait at the same time, as on a network volume. slow_disk.sh puts a loop device on the file.
  *
- * If SLOW_WRITES is set, each write takes a millisecond too, and writes have the limits of a small volume in a cloud. */
+ * If SLOW_WRITES is set, each write takes a millisecond too, and reads and writes share the limits of a small volume
+ * in a cloud. */
 #define FUSE_USE_VERSION 312
 #include <errno.h>
 #include <fuse.h>
@@ -14,7 +15,7 @@
 #define DISK_BYTES (4L << 30)
 #define SECOND_NS 1000000000L
 #define DELAY_NS 1000000L
-#define WRITES_PER_SECOND 3000
+#define REQUESTS_PER_SECOND 3000
 #define BYTES_PER_SECOND 125000000L
 /* After a pause, a limit lets through at once what it allows in this time. */
 #define BURST_NS 10000000L
@@ -23,7 +24,7 @@ static char *bytes;
 static int has_slow_writes;
 /* Guards the times until which each limit is used up. */
 static pthread_mutex_t limits = PTHREAD_MUTEX_INITIALIZER;
-static long writes_used_until_ns, bytes_used_until_ns;
+static long requests_used_until_ns, bytes_used_until_ns;
 
 static long now_ns(void) {
     struct timespec now;
@@ -38,13 +39,13 @@ static void sleep_until(long due_ns) {
 
 static long later(long one_ns, long other_ns) { return one_ns > other_ns ? one_ns : other_ns; }
 
-/* Charges a write to both limits, and returns the time when they let it begin. */
-static long admit_write(long size) {
+/* Charges a request to both limits, and returns the time when they let it begin. */
+static long admit(long size) {
     const long arrived_ns = now_ns();
     pthread_mutex_lock(&limits);
-    writes_used_until_ns = later(writes_used_until_ns, arrived_ns - BURST_NS) + SECOND_NS / WRITES_PER_SECOND;
+    requests_used_until_ns = later(requests_used_until_ns, arrived_ns - BURST_NS) + SECOND_NS / REQUESTS_PER_SECOND;
     bytes_used_until_ns = later(bytes_used_until_ns, arrived_ns - BURST_NS) + size * SECOND_NS / BYTES_PER_SECOND;
-    const long admitted_ns = later(arrived_ns, later(writes_used_until_ns, bytes_used_until_ns));
+    const long admitted_ns = later(arrived_ns, later(requests_used_until_ns, bytes_used_until_ns));
     pthread_mutex_unlock(&limits);
     return admitted_ns;
 }
@@ -70,7 +71,7 @@ static int describe(const char *path, struct stat *about, struct fuse_file_info 
 static int read_disk(const char *path, char *buffer, size_t size, off_t offset, struct fuse_file_info *file) {
     (void)path, (void)file;
     if (offset + (off_t)size > DISK_BYTES) return -EINVAL;
-    sleep_until(now_ns() + DELAY_NS);
+    sleep_until((has_slow_writes ? admit((long)size) : now_ns()) + DELAY_NS);
     memcpy(buffer, bytes + offset, size);
     return (int)size;
 }
@@ -78,7 +79,7 @@ static int read_disk(const char *path, char *buffer, size_t size, off_t offset, 
 static int write_disk(const char *path, const char *buffer, size_t size, off_t offset, struct fuse_file_info *file) {
     (void)path, (void)file;
     if (offset + (off_t)size > DISK_BYTES) return -ENOSPC;
-    const long due_ns = has_slow_writes ? admit_write((long)size) + DELAY_NS : 0;
+    const long due_ns = has_slow_writes ? admit((long)size) + DELAY_NS : 0;
     memcpy(bytes + offset, buffer, size);
     if (has_slow_writes) sleep_until(due_ns);
     return (int)size;

@@ -85,7 +85,7 @@ impl Figure for Volumes {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(self.start(bench, contestant)?),
         };
-        server.cache_files()?;
+        server.cache_records()?;
         let time = Duration::from_secs_f64(bench.scale.seconds(SECONDS));
         let mut all = metrics([("probe_us", server.fsync_us()?)]);
         for (name, mut clients) in LOADS {
