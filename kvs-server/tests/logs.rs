@@ -105,7 +105,7 @@ fn fields_of_call(text: &str) -> Vec<String> {
             '"' if part.trim().is_empty() => break,
             ')' if depth == 0 => break,
             ',' if depth == 0 => {
-                let name = part.split('=').next().unwrap().trim().trim_start_matches(['%', '?']);
+                let name = part.split(['=', ':']).next().unwrap().trim().trim_start_matches(['%', '?']);
                 names.push(name.to_owned());
                 part.clear();
                 continue;
