@@ -110,11 +110,14 @@ fn a_panic_or_a_reserved_key_fails_only_its_program() {
 
 #[test]
 fn a_read_only_program_needs_an_entry_only_for_a_busy_or_expired_key() {
-    with_group(3, 1, async |servers, leader| {
+    with_group(3, 8, async |servers, leader| {
         let writing = servers.run(leader, Script::Write("key".to_owned(), Some(10)));
         assert_eq!(join(writing, servers.run(leader, read("key"))).await, (number(1), number(1)));
         let before = applied(servers, leader);
-        assert_eq!(join_all((0..3).map(|machine| servers.run(machine, read("key")))).await, [1; 3].map(number));
+        // One after the other, because a queued read makes its key busy too.
+        for machine in 0..3 {
+            assert_eq!(servers.run(machine, read("key")).await, number(1));
+        }
         assert_eq!(applied(servers, leader), before);
 
         servers.times[leader].store(10, Ordering::Relaxed);
