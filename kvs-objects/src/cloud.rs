@@ -5,6 +5,7 @@ mod failure;
 mod key_files;
 mod listing;
 mod providers;
+mod proxy;
 mod service;
 #[cfg(test)]
 mod tests;

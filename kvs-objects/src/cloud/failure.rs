@@ -45,7 +45,7 @@ pub(super) fn of_connection(host: &str, error: &(dyn Error + 'static)) -> HttpEr
     let tls = chain(error).find_map(|error| error.downcast_ref::<rustls::Error>());
     let is_untrusted = matches!(tls, Some(rustls::Error::InvalidCertificate(_)));
     let cause = Some(if is_untrusted { Cause::CertificateUntrusted } else { Cause::Unreachable });
-    let detail = format!("{host}: {}", chain(error).last().unwrap_or(error));
+    let detail = format!("{host}: {}", root_cause(error));
     http_error(tls.is_none(), ServiceError { cause, detail, status: None })
 }
 
@@ -78,6 +78,11 @@ pub(super) fn to_io(error: object_store::Error) -> io::Error {
         object_store::Error::NotFound { .. } => io::Error::new(io::ErrorKind::NotFound, "the object does not exist"),
         error => io::Error::other(describe(&error)),
     }
+}
+
+/// The innermost source of an error.
+pub(super) fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    chain(error).last().unwrap_or(error)
 }
 
 /// An error and its sources. `io::Error::source` would skip the error that it wraps.

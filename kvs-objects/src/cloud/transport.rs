@@ -1,7 +1,6 @@
 //! `Transport`: the HTTP client of `object_store`. It uses HTTP/1.1, and the proxy of `HTTPS_PROXY` for TLS
 //! connections. Time limits apply to silence instead of whole requests, so that a slow upload succeeds.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +13,6 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::proxy::matcher::Matcher;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use object_store::client::{
     self, HttpClient, HttpError, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody, HttpService,
@@ -23,9 +20,9 @@ use object_store::client::{
 use object_store::{ClientConfigKey, ClientOptions};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
-use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
 
+use super::proxy::{self, BoxError};
 use super::{failure, listing};
 
 /// The time limit for DNS, the connection and the TLS handshake.
@@ -35,7 +32,6 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum size of an error response that is read, in bytes.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
 
-type BoxError = Box<dyn Error + Send + Sync>;
 type Dialer = BoxCloneSyncService<Uri, TokioIo<TcpStream>, BoxError>;
 
 /// Creates the HTTP clients for a bucket and for its credentials.
@@ -76,14 +72,7 @@ async fn dial(target: Uri) -> Result<TokioIo<TcpStream>, BoxError> {
     tcp.set_nodelay(true);
     // This limit is divided among the addresses of a host, so that a dead address does not hide the others.
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    let Some(proxy) = Matcher::from_env().intercept(&target).filter(|_| target.scheme_str() == Some("https")) else {
-        return Ok(tcp.oneshot(target).await?);
-    };
-    let mut tunnel = Tunnel::new(proxy.uri().clone(), tcp);
-    if let Some(credentials) = proxy.basic_auth() {
-        tunnel = tunnel.with_auth(credentials.clone());
-    }
-    Ok(tunnel.oneshot(target).await?)
+    proxy::connect(tcp, target).await
 }
 
 /// A pool of connections.
