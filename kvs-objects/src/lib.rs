@@ -21,6 +21,8 @@ pub mod origin;
 #[doc(hidden)]
 pub mod selection;
 pub mod shards;
+#[doc(hidden)]
+pub mod shell;
 mod source;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};

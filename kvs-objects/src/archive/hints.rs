@@ -53,16 +53,16 @@ impl<'a> Hints<'a> {
     /// What the archive has instead, and the next step.
     #[must_use]
     pub fn text(&self) -> String {
-        let stem = self.stem().escape_ascii();
+        let stem = crate::shell::quoted(self.stem());
         match &self.similar {
             _ if !self.other_databases.is_empty() => {
                 let numbers = Vec::from_iter(self.other_databases.iter().map(u8::to_string)).join(" or ");
                 format!("the name has changes in another database; try --db {numbers}")
             }
             _ if self.is_prefix && self.pattern.start.contains(&b'*') => {
-                format!("`*` is not a wildcard; try --prefix '{stem}'")
+                format!("`*` is not a wildcard; try --prefix {stem}")
             }
-            _ if self.is_prefix => format!("longer keys have changes; try --prefix '{stem}'"),
+            _ if self.is_prefix => format!("longer keys have changes; try --prefix {stem}"),
             Some((_, name)) => format!(
                 "the most similar name with changes is '{}', and --since searches earlier times",
                 name.escape_ascii()
