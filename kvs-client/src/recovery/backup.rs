@@ -6,7 +6,7 @@
 
 pub(crate) mod archived;
 mod bucket;
-pub(super) mod directory;
+mod directory;
 mod existing;
 pub(super) mod job;
 pub(crate) mod list;

@@ -16,6 +16,8 @@ use crate::location::Location;
 const ROOT: &str = "archive";
 /// Ends the name of the second object of a mark.
 const COPY_SUFFIX: &str = ".copy";
+/// Follows the name of a base in the name of its reservation.
+pub(super) const RESERVED: &str = ".reserved-";
 /// The number of requests that run at the same time.
 pub(super) const PARALLEL: usize = 16;
 
@@ -149,6 +151,15 @@ impl Directory {
         let base_of =
             |Entry { name, .. }| Some((name.split('.').next()?.parse().ok()?, name.ends_with(CHECKSUMS_SUFFIX)));
         Ok(list(&self.location.join("bases"))?.into_iter().filter_map(base_of).collect())
+    }
+
+    /// The names of the reservations for the bases before the one with the entries up to `from`.
+    #[doc(hidden)]
+    pub fn reservations_before(&self, from: u64) -> io::Result<Vec<String>> {
+        let is_before = |name: &String| {
+            name.split_once(RESERVED).is_some_and(|(base, _)| base.parse().is_ok_and(|base: u64| base < from))
+        };
+        Ok(list(&self.location.join("bases"))?.into_iter().map(|entry| entry.name).filter(is_before).collect())
     }
 
     /// The objects of a mark. No listing would notice a lost mark of an entry, so that mark has a copy.

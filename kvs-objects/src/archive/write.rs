@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::catalogue::read_json;
-use super::layout::{Directory, MarkKind, ObjectName};
+use super::layout::{Directory, MarkKind, ObjectName, RESERVED};
 use super::log::LogWriter;
 use super::records::{End, Outcome};
 use super::timeline::{Item, Timeline};
@@ -63,6 +63,19 @@ impl Directory {
     /// Fails if this process could not [`decide`](Self::decide).
     pub fn check_writable(&self) -> io::Result<()> {
         put(&self.standby(), Vec::new())
+    }
+
+    /// Reserves the name of a base. Returns the reservation, which the caller deletes after its upload; `None` if
+    /// another archiver has begun a base of that name.
+    ///
+    /// Each archiver lists after its own write, so at most one of two finds itself alone. That needs no conditional
+    /// write, which some services ignore.
+    #[doc(hidden)]
+    pub fn reserve_base(&self, from: u64) -> io::Result<Option<Location>> {
+        let own = self.base(from).with_suffix(&format!("{RESERVED}{}", RandomState::new().hash_one(from)));
+        put(&own, Vec::new())?;
+        let objects = self.bases()?.into_iter().filter(|(other, _)| *other == from);
+        Ok((objects.count() <= 1).then_some(own))
     }
 
     /// Writes the marks of a page that `timeline` lacks, and then its object. `after` is the index and the time of the

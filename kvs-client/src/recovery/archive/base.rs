@@ -3,12 +3,13 @@
 //! Invariants:
 //! * A backup is made between two reads of the position, so it has all entries up to the first position, and none after
 //!   the second.
+//! * A base has one writer, although the archiver on a lost node may still run. The files of two members have the same
+//!   names, so two writers would mix them.
 //! * One thread makes the bases of all shards in turn, because an upload takes up to 50 MiB of memory.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_objects::Location;
 use kvs_objects::archive::{Item, Timeline};
 use kvs_objects::origin::{Origin, whole_store};
 use kvs_protocol::archive::{Base, Event, LogRequest, Mark};
@@ -16,11 +17,12 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::members::Members;
 use super::page::{self, Position};
+use super::retention;
 use super::state::{State, in_thread};
 use crate::connection::session::Session;
-use crate::error::{Error, cannot_read};
+use crate::error::{Error, cannot_read, cannot_write};
 use crate::output::print_info;
-use crate::recovery::backup::{self, directory};
+use crate::recovery::backup;
 
 /// The longest time between two bases.
 const MAX_AGE: Duration = Duration::from_hours(24);
@@ -82,10 +84,16 @@ impl Bases {
 /// Makes a base, and prints it.
 async fn make(state: &State, Request { from, mut session, name }: Request) -> Result<(), Error> {
     let (shard, location) = (from.id.shard, state.directory(from.id).base(from.index));
-    if let Location::Local(path) = &location {
-        directory::make_parents(path)?;
-    }
-    let bytes = backup::download_one(&mut session, &location).await?.bytes;
+    let reserved = state.directory(from.id).reserve_base(from.index);
+    let Some(reservation) = reserved.map_err(|error| cannot_write(location.shown(), &error))? else {
+        // The shard asks again, with a later entry.
+        print_info(&format!("shard {shard}: another archiver has begun the base {location}"));
+        return Ok(());
+    };
+    let report = backup::download_one(&mut session, &location).await;
+    // The retention deletes a reservation that stays.
+    let _ = retention::delete(&reservation.parent(), [reservation.name()].into_iter());
+    let bytes = report?.bytes;
     let after =
         page::fetch(&mut session, LogRequest { after: Some(from.entry()), ..LogRequest::default() }, |_| ()).await?;
     if !from.is_in(&after) {

@@ -108,6 +108,9 @@ fn delete_before(directory: &Directory, from: u64) -> Result<bool, Error> {
     bases.sort_unstable();
     bases.dedup();
     bases.iter().filter(|old| **old < from).try_for_each(|old| backup::remove_with_remains(&directory.base(*old)))?;
+    for name in directory.reservations_before(from).map_err(unreadable)? {
+        delete(&directory.base(from).parent(), [name].into_iter())?;
+    }
     let mut has_deleted = false;
     for hour in directory.hours(0).map_err(unreadable)? {
         let objects = Directory::objects(&hour).map_err(unreadable)?;
@@ -125,7 +128,7 @@ fn delete_before(directory: &Directory, from: u64) -> Result<bool, Error> {
 }
 
 /// Deletes some objects of a directory, and the directory if it is empty then.
-fn delete(directory: &Location, mut names: impl Iterator<Item = String>) -> Result<(), Error> {
+pub(super) fn delete(directory: &Location, mut names: impl Iterator<Item = String>) -> Result<(), Error> {
     let deleted = match directory {
         Location::Local(path) => {
             names.try_for_each(|name| files::remove(&path.join(name))).map(|()| drop(fs::remove_dir(path)))

@@ -137,7 +137,7 @@ pub(super) fn remove(old: &Path) -> Result<(), Error> {
 }
 
 /// Creates the missing parent directories, and makes each directory durable before creating the next.
-pub(crate) fn make_parents(directory: &Path) -> Result<(), Error> {
+pub(super) fn make_parents(directory: &Path) -> Result<(), Error> {
     let missing: Vec<&Path> = parent_of(directory).ancestors().take_while(|path| !path.exists()).collect();
     for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {
         // Another thread or process may create the directory at the same time.
