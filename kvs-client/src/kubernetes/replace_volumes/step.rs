@@ -56,7 +56,7 @@ impl Plan {
         let chosen: Vec<&Member> = members.iter().enumerate().filter(is_chosen).map(|(_, member)| member).collect();
         if !chosen.is_empty() {
             if members.iter().all(Member::has_volume) {
-                survey.check_idle().map_err(|cause| format!("{cause}; try again afterwards"))?;
+                survey.check_idle(&chosen).map_err(|cause| format!("{cause}; try again afterwards"))?;
             }
             classes.map_or(Ok(()), |classes| check_class(new_class, classes, members))?;
             chosen.iter().try_for_each(|member| survey.check_room(member))?;
@@ -116,9 +116,9 @@ impl Plan {
         if member.has_volume() {
             survey.check_members(Some(ordinal))?;
         }
-        // A rollout would itself wait for a member without a node.
+        // The other operations would themselves wait for a member without a node.
         if member.has_node() || member.pod.is_null() {
-            survey.check_idle()?;
+            survey.check_idle(&[member])?;
         }
         let fault = survey.store.condition(ConditionType::Degraded).filter(|degraded| degraded.holds);
         match fault.filter(|fault| member.status.is_ok() && !HARMLESS_REASONS.contains(&fault.reason.as_str())) {

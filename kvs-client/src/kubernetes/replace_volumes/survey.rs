@@ -141,15 +141,17 @@ impl Survey {
         ])
     }
 
-    /// Fails while another operation changes the members.
-    pub(super) fn check_idle(&self) -> Result<(), String> {
+    /// Fails while another operation changes the members. A rollout does not count if one of the `replaced` members is
+    /// down, because the rollout waits for that member.
+    pub(super) fn check_idle(&self, replaced: &[&Member]) -> Result<(), String> {
         let revision = &self.set["status"]["updateRevision"];
         let is_outdated = |pod: &Value| pod["metadata"]["labels"][names::REVISION] != *revision;
+        let is_rolling = self.members.iter().any(|it| !it.pod.is_null() && is_outdated(&it.pod));
         let slots_to_move = self.whole.status.shards.as_ref().and_then(|shards| shards.slots_to_move);
         let moves = self.whole.has_reason(ConditionType::Progressing, reasons::MOVING_SLOTS);
         first_cause([
             (self.set["spec"]["replicas"] != self.store.spec.replicas, "it is being restored or scaled"),
-            (self.members.iter().any(|it| !it.pod.is_null() && is_outdated(&it.pod)), "a rollout is in progress"),
+            (is_rolling && replaced.iter().all(|it| it.status.is_ok()), "a rollout is in progress"),
             (moves || slots_to_move > Some(0), "slots are moving between its shards"),
         ])
     }

@@ -107,3 +107,15 @@ fn the_wait_for_a_member_on_a_lost_node_names_the_taint() {
     survey.store.status.conditions[1].message = "kubectl taint nodes node2".into();
     assert!(survey.check_members(None).unwrap_err().contains("kubectl taint nodes node2"));
 }
+
+#[test]
+fn a_rollout_does_not_delay_the_member_for_which_it_waits() {
+    for pod in [json!({"spec": {}}), json!({"spec": {"nodeName": "node"}})] {
+        let mut survey = group();
+        survey.set["status"]["updateRevision"] = "next".into();
+        (survey.members[2].pod, survey.members[2].status) = (pod, Err("down".into()));
+        let step = |member| Plan::new(&survey, Some(member), None).and_then(|plan| plan.next(&survey));
+        assert_eq!(step(2), Ok(Step::DeleteClaim(2)));
+        assert!(step(1).unwrap_err().contains("a rollout is in progress"));
+    }
+}
