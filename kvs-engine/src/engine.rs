@@ -513,6 +513,18 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Rewrites the files while requests are served, so that none has a value that was deleted, overwritten or expired
+    /// before the call. Returns the number of reclaimed bytes. A member calls `hurry_archive` after the last entry that
+    /// it wants to purge.
+    ///
+    /// # Errors
+    /// As [`KvStore::compact`](crate::KvStore::compact), and [`Error::WrongValue`] if the engine can't do this.
+    #[doc(hidden)]
+    fn erase(&self, hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        let _ = hurry_archive;
+        Err(Error::WrongValue { reason: "only the kvs engine compacts on request; export the keys into a new store" })
+    }
+
     /// The durable changes and messages of the store; `None` if the engine does not report them.
     #[doc(hidden)]
     fn feed(&self) -> Option<Arc<Feed>> {

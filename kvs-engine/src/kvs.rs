@@ -41,6 +41,7 @@ mod queue;
 mod rate_limiter;
 mod read;
 pub(crate) mod record;
+mod remains;
 mod replay;
 mod response;
 mod sample;

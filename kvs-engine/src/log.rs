@@ -202,6 +202,22 @@ impl<W: Waiter> Log<W> {
         let _ = self.seal_retired();
     }
 
+    /// Seals the segments with all records so far. Returns the sequence of the last of these records.
+    ///
+    /// # Errors
+    /// [`Error::NoSpace`] if there is no space for the next segment, and the errors of the sealing.
+    pub(crate) fn seal_appended(&self) -> Result<u64> {
+        let last = self.commit.appended_sequence();
+        let active = self.commit.active();
+        self.commit.retire_active();
+        self.commit.check_open()?;
+        if active.contents.records > 0 && self.commit.is_active(active.segment.id) {
+            return Err(Error::NoSpace);
+        }
+        let _maintenance = self.maintenance.locked();
+        self.seal_retired().map(|()| last)
+    }
+
     /// Durably replaces a compaction's input segments with its sealed output segment in the manifest. Also assigns a
     /// slot to the output. After this call, the inputs can be deleted.
     ///

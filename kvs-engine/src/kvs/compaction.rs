@@ -13,6 +13,7 @@
 //!   does not fit, the compactor first runs the other steps to free space. Then it retries the failed step's input
 //!   segments one by one.
 
+mod erasure;
 mod live_lines;
 mod picker;
 mod step;

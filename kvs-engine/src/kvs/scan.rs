@@ -64,7 +64,7 @@ pub(super) fn page_of_keys(reader: &Reader, database: u8, cursor: u64, count: us
 
 /// Returns a page, and the sequence that must be durable before a client sees it. With `expired`, the expired keys go
 /// there instead of into the page.
-fn read_page(
+pub(super) fn read_page(
     reader: &Reader,
     scan: &Scan,
     spaces: Range<usize>,

@@ -376,6 +376,27 @@ impl KvStore {
         self.core().compactor.compact_all()
     }
 
+    /// The first step of [`KvsEngine::erase`]: removes the live records that hold deleted or expired data. The changes
+    /// go to `writer`, and this store has them when `catch_up` returns.
+    ///
+    /// # Errors
+    /// As [`compact`](Self::compact), and the errors of `writer`.
+    #[doc(hidden)]
+    pub fn remove_remains(&self, writer: &dyn crate::dynamic::Store, catch_up: &dyn Fn() -> Result<()>) -> Result<()> {
+        self.core().check_writable()?;
+        super::remains::Remains { core: self.core(), writer, catch_up }.remove()
+    }
+
+    /// The second step of [`KvsEngine::erase`]: drops every obsolete record. Returns the number of reclaimed bytes.
+    ///
+    /// # Errors
+    /// As [`compact`](Self::compact).
+    #[doc(hidden)]
+    pub fn rewrite_all(&self) -> Result<u64> {
+        self.core().check_writable()?;
+        self.core().compactor.rewrite_all()
+    }
+
     /// Reads and checks every durable byte of this store, while it serves requests. For a closed directory, use
     /// [`crate::verify::verify`], which also checks the zeros after the end of the log, and finds orphaned files and
     /// leaked pages. Writes to a collection wait while it is checked.
@@ -600,6 +621,11 @@ impl KvsEngine for KvStore {
 
     fn trash_records(&self) -> Result<u64> {
         Ok(self.core().reader.index.entries_in(TRASH_SPACE))
+    }
+
+    fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        self.remove_remains(self, &|| Ok(()))?;
+        self.rewrite_all()
     }
 
     fn idle_collections(&self) -> Vec<Vec<u8>> {

@@ -209,6 +209,15 @@ impl FramedLog {
         truncate::purge(&self.handle.core, before)
     }
 
+    /// Begins a new file. Returns a sequence up to which a purge must reach to delete all earlier files.
+    ///
+    /// # Errors
+    /// As [`purge_before`](Self::purge_before).
+    #[doc(hidden)]
+    pub fn seal(&self) -> Result<u64> {
+        self.handle.core.log.seal_appended().map(|_| self.last_sequence())
+    }
+
     /// The lowest sequence that can be read; the sequence of the next entry if the log is empty.
     #[must_use]
     pub fn first_sequence(&self) -> u64 {

@@ -76,11 +76,13 @@ pub(super) fn seal(
         return Sealed { changes: changes.map(encode).collect(), ..Sealed::default() };
     }
     let (mut changes, mut sealed) = (changes.collect::<BTreeMap<_, _>>(), Sealed::default());
-    let idle: BTreeMap<_, _> = idle.into_iter().filter(|(key, _)| !changes.contains_key(key)).collect();
-    let changed =
-        changes.iter().filter_map(|(key, content)| Some((content.as_ref()?.to_collection()?, key.clone(), false)));
-    let unchanged = idle.into_iter().filter_map(|(key, held)| Some((Content::from(held).to_collection()?, key, true)));
-    let mut heads: Vec<_> = changed.chain(unchanged).collect();
+    let mut idle = BTreeMap::from_iter(idle);
+    let mut heads = Vec::from_iter(changes.iter().filter_map(|(key, content)| {
+        // An erasure also retires the journal of a collection that changes in every round.
+        let is_idle = idle.remove(key).is_some();
+        Some((content.as_ref()?.to_collection()?, key.clone(), is_idle))
+    }));
+    heads.extend(idle.into_iter().filter_map(|(key, held)| Some((Content::from(held).to_collection()?, key, true))));
     heads.retain(|(collection, ..)| trees.open.contains_key(&collection.head.id));
     for (collection, key, is_idle) in heads {
         let id = collection.head.id;
