@@ -2,6 +2,7 @@
 
 pub(crate) mod bench;
 pub(crate) mod command;
+pub(crate) mod compact;
 pub(crate) mod forfeit;
 pub(crate) mod manual;
 pub(crate) mod prompt;

@@ -1,12 +1,14 @@
 //! Archives running stores, and restores them to a time.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod erasure;
 mod hand_over;
 mod history;
 mod if_empty;
 mod last_upload;
 mod model;
 mod some_keys;
+mod two_archivers;
 
 use std::fs;
 use std::net::SocketAddr;

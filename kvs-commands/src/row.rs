@@ -36,6 +36,8 @@ pub struct Row {
     pub(crate) is_per_key: bool,
     /// Whether the function can return `Value::Blocked`.
     pub(crate) is_blocking: bool,
+    /// Whether each call gets a line in the server's log.
+    pub(crate) is_audited: bool,
     /// The class and the name of the keyspace notification for the changed keys.
     pub(crate) event: Option<(u8, &'static str)>,
     pub(crate) pace: Pace,
@@ -236,6 +238,7 @@ impl Row {
             returns_values: false,
             is_per_key: false,
             is_blocking: false,
+            is_audited: false,
             event: None,
             pace: Pace::Fast,
             control: None,
@@ -263,6 +266,10 @@ impl Row {
     /// Declares the keyspace notification. `class` is its letter in `notify-keyspace-events`.
     pub(crate) const fn event(self, class: u8, name: &'static str) -> Self {
         Self { event: Some((class, name)), ..self }
+    }
+
+    pub(crate) const fn audited(self) -> Self {
+        Self { is_audited: true, ..self }
     }
 
     pub(crate) const fn pace(self, pace: Pace) -> Self {

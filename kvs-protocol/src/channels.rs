@@ -32,3 +32,6 @@ pub const SEAL_NOTE: &[u8] = b"\0kvs/shard/\0note/seal";
 pub const PROBE_NOTE: &[u8] = b"\0kvs/shard/\0note/probe";
 /// The channel on which a stopping member announces that it waits for the archive.
 pub const STOPPING_NOTE: &[u8] = b"\0kvs/shard/\0note/stopping";
+/// The channel of a note that counts as a change, so that the archiver of an idle store uploads its entry soon.
+#[doc(hidden)]
+pub const UPLOAD_NOTE: &[u8] = b"\0kvs/shard/\0note/upload";

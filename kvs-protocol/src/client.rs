@@ -115,7 +115,20 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// Returns the I/O error of the connection.
     #[doc(hidden)]
     pub async fn send_maintenance(&mut self, request: &Maintenance) -> io::Result<()> {
-        self.buffer.get_mut().extend(request.to_json().into_iter().chain(*b"\n"));
+        self.send_object(request.to_json()).await
+    }
+
+    /// Sends the request `compact` at once.
+    ///
+    /// # Errors
+    /// Returns the I/O error of the connection.
+    #[doc(hidden)]
+    pub async fn send_compact(&mut self, request: &crate::compact::CompactRequest) -> io::Result<()> {
+        self.send_object(serde_json::json!({"compact": request}).to_string().into_bytes()).await
+    }
+
+    async fn send_object(&mut self, json: Vec<u8>) -> io::Result<()> {
+        self.buffer.get_mut().extend(json.into_iter().chain(*b"\n"));
         self.name_shard();
         self.flush().await
     }

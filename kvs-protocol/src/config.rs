@@ -137,6 +137,9 @@ pub struct TlsConfig {
     /// Whether clients need a certificate if `clientCa` is set; default `required`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_certificates: Option<ClientCertificates>,
+    /// Whether the port also serves clients without TLS; default false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_plain: Option<bool>,
 }
 
 /// The members of a replicated store.

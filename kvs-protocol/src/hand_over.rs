@@ -58,6 +58,9 @@ pub struct Following {
     pub at_ms: Option<u64>,
     /// Its last error, until it succeeds again.
     pub problem: Option<String>,
+    /// Whether the operator has reported that a quota would refuse the other pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lacks_room: Option<bool>,
 }
 
 impl FromStr for Successor {

@@ -64,10 +64,10 @@ pub use connect::{ClientTls, ConnectOptions, Stream, TlsError};
 pub use error_code::ErrorCode;
 pub use frame::{FrameBuffer, FrameTooLarge, INITIAL_BUFFER_BYTES};
 pub use id::RequestId;
-#[doc(hidden)]
-pub use request::maintenance;
 pub use request::{
     Action, BatchInput, Change, Condition, Expected, Expiry, ExpiryCondition, Request, Token, Update, Verb, VerbName,
 };
+#[doc(hidden)]
+pub use request::{compact, maintenance};
 pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, Page, Response, TimeLeft, WireError};
 pub use text::{without_byte_order_mark, write_field as write_bytes_field};

@@ -9,6 +9,7 @@
 
 mod batch_input;
 mod body;
+pub mod compact;
 mod decode;
 mod encode;
 mod entry;

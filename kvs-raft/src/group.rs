@@ -7,6 +7,7 @@ pub(crate) mod founding;
 pub(crate) mod hand_over;
 pub(crate) mod health;
 pub(crate) mod log_compaction;
+pub(crate) mod log_erasure;
 pub(crate) mod membership;
 pub(crate) mod rebuild;
 pub(crate) mod recover;

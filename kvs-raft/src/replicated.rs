@@ -31,6 +31,8 @@ use crate::execution::remote_scan;
 use crate::execution::round::check_levels;
 use crate::group::damage;
 use crate::group::health::{Health, not_ready};
+use crate::group::log_compaction::may_have_archive;
+use crate::group::log_erasure;
 use crate::group::status::Status;
 use crate::member::{Group, Member};
 use crate::node::Node;
@@ -440,6 +442,26 @@ impl KvsEngine for ReplicatedStore {
 
     fn trash_records(&self) -> Result<u64> {
         self.read(KvStore::trash_records)
+    }
+
+    fn erase(&self, hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        let Shared { frontend, node, runtime, .. } = &*self.shared;
+        self.catch_up()?;
+        let store = KvStore::clone(&frontend.store.get());
+        store.remove_remains(self, &|| self.catch_up())?;
+        // The log is purged in whole files.
+        let last_sequence = frontend.log.seal()?;
+        hurry_archive()?;
+        let reclaimed_bytes = store.rewrite_all()?;
+        let has_archive = may_have_archive(node) && page::has_archiver_report(&frontend.log)?;
+        let log_bytes = frontend.log.stats().disk_bytes;
+        let purge = log_erasure::purge(Arc::clone(node), last_sequence.saturating_sub(1), has_archive);
+        let (sender, purged) = mpsc::channel();
+        runtime.spawn(async move { drop(sender.send(purge.await)) });
+        purged.recv().map_err(|_| Error::Closed)??;
+        // Raft records a purge before it deletes the files.
+        frontend.log.purge_before(last_sequence + 1)?;
+        Ok(reclaimed_bytes + log_bytes.saturating_sub(frontend.log.stats().disk_bytes))
     }
 
     fn idle_collections(&self) -> Vec<Vec<u8>> {

@@ -14,7 +14,7 @@
 mod credentials;
 mod grant;
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use kvs_commands::Scope;
@@ -91,6 +91,8 @@ pub(crate) struct Session {
     /// The generation of the credentials from which `grant` was computed; 0 until it is first computed.
     decided: AtomicU64,
     failed: AtomicU32,
+    /// Whether the client has read the Raft log since it sent its token.
+    has_read_log: AtomicBool,
 }
 
 impl Session {
@@ -105,12 +107,18 @@ impl Session {
             grant: AtomicU32::new(0),
             decided: AtomicU64::new(0),
             failed: AtomicU32::new(0),
+            has_read_log: AtomicBool::new(false),
         })
     }
 
     /// The name that the client's token had when the client sent it. Without a token, the name of its certificate's entry.
     pub(crate) fn token_name(&self) -> Option<Arc<str>> {
         self.name.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Records a read of the Raft log. Returns whether it is the first one with the client's token.
+    pub(crate) fn begins_to_read_log(&self) -> bool {
+        !self.has_read_log.swap(true, Ordering::Relaxed)
     }
 
     /// Whether the client has the role `read`.
@@ -191,6 +199,7 @@ impl Session {
             let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);
+            self.has_read_log.store(false, Ordering::Relaxed);
             return Ok(());
         }
         self.access.metrics.auth_failures.inc();

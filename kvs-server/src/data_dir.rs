@@ -12,6 +12,7 @@ pub(crate) mod last_failure;
 #[cfg(feature = "replication")]
 pub(crate) mod last_writes;
 pub(crate) mod notifications;
+mod other_writer;
 pub(crate) mod own_archive;
 pub(crate) mod parts;
 pub(crate) mod replaced;
@@ -20,6 +21,7 @@ pub(crate) mod restored;
 #[cfg(feature = "replication")]
 mod seal;
 pub(crate) mod selected;
+pub(crate) mod set_aside;
 mod small_file;
 #[cfg(feature = "replication")]
 mod standby;

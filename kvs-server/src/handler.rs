@@ -2,7 +2,7 @@
 //! batch of commands. The handler answers the others itself. All client requests pass through this module.
 //!
 //! Invariants:
-//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], in [`Handler::maintain`], or
+//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], in `maintenance`, or
 //!   in `connection::fast_path`;
 //! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
 //!   so that they do not block the threads that serve clients.
@@ -11,12 +11,15 @@ mod admission;
 mod all_keys;
 mod backup_stream;
 mod clear_lock;
+mod compaction;
 mod cursors;
 mod disk_queue;
 mod disk_reads;
 pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
+mod maintenance;
+mod members;
 mod redis_info;
 pub(crate) mod server_info;
 mod watch_versions;
@@ -27,16 +30,16 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_commands::json::{BACKUP, operation_of};
-use kvs_commands::{Batch, Channels, Clients, Request, Scope, Scripts, to_outcome};
+use kvs_commands::json::operation_of;
+use kvs_commands::{Batch, Channels, Clients, Request, Scripts, to_outcome};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{Attempt, AttemptCause, Completion, Outcome, PlainSet, Program as _, Work};
-use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
+use crate::diagnostics::audit::{self, Refusals};
 use crate::diagnostics::slowlog::SlowLog;
 use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;
@@ -48,10 +51,12 @@ use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
 use admission::Admission;
 use all_keys::AllKeys;
+use compaction::Compaction;
 use disk_reads::DiskReads;
 use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
+use members::Members;
 use server_info::ServerInfo;
 use writes::{Submission, Writes};
 
@@ -71,6 +76,8 @@ pub(crate) struct Handler {
     /// `None` without replication.
     group_log: Option<GroupLog>,
     slow_log: SlowLog,
+    members: Arc<Members>,
+    pub(crate) refusals: Refusals,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
     pub(crate) disk: DiskReads,
@@ -103,13 +110,22 @@ impl Handler {
         let slow = SharedQueuePool::with_options(options)?;
         let group_log = server_info.read_log.clone().map(|read| GroupLog::new(&store, read));
         let clients = Clients::new(kvs_commands::names(), server_info.shards.clone());
+        let members = Arc::new(Members {
+            own_name: (server_info.replication)().map(|status| status.address),
+            channels: Arc::clone(&channels),
+            compaction: Compaction::new(&store, server_info.data_dir.clone()),
+        });
+        let asked = Arc::clone(&members);
         Ok(Self {
+            members,
+            refusals: Refusals::default(),
             all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
             group_log,
             waiting: Waiting::new(
                 store.feed(),
                 channels,
                 clients,
+                Box::new(move |question| asked.answer_text(question)),
                 server_info.metrics.engine.evicted_keys.clone(),
                 server_info.metrics.engine.expired_fields.clone(),
             ),
@@ -228,6 +244,10 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
+        for command in request.administrative_commands() {
+            let words = command.to_ascii_uppercase().replace('|', " ");
+            audit::act(&responses.peer(session.token_name()), command, None, &format!("sends {words}"));
+        }
         let may_queue = self.writes.may_queue(&request);
         let next = match request {
             Request::Verb(verb, database) => self.prepare_verb(verb, database, number, session, responses),
@@ -237,21 +257,12 @@ impl Handler {
         match next {
             Next::Submit(submission) => self.writes.submit(may_queue, submission),
             Next::Reply(reply) if reply.is_wrong_token() => {
+                self.refusals.wrong_token(&responses.peer(session.token_name()));
                 let responses = Arc::clone(responses);
                 session.delay(move || responses.finish(number, reply));
             }
             Next::Reply(reply) => responses.finish(number, reply),
             Next::Deferred => {}
-        }
-    }
-
-    /// Runs a request about the whole group. The log exposes as much as a backup. A seal needs no further
-    /// right, because each archiver must be able to seal its store after a forced hand-over. A forfeit is like a flush.
-    pub(crate) fn maintain(&self, request: Maintenance, session: &Session) -> Reply {
-        let scope = if matches!(request, Maintenance::Log(_)) { Scope::DATABASES } else { Scope::ALL };
-        match session.authorize(BACKUP.role(), || scope, || "this command") {
-            Ok(()) => GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()),
-            Err(refusal) => Reply::Refused(refusal),
         }
     }
 
@@ -279,7 +290,10 @@ impl Handler {
                     .map(|_| Answer::Null),
             ),
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
-            Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
+            Verb::Backup => {
+                audit::act(&responses.peer(session.token_name()), "backup", None, "makes a backup of all data");
+                backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup)
+            }
             verb => return self.prepare_operation(verb, number, responses),
         })
     }

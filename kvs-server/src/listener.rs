@@ -89,14 +89,21 @@ struct Accepted {
 impl Accepted {
     async fn serve(mut self, stream: TcpStream, responses: Arc<ResponseQueue>, checks: ClientChecks, stop: Stop) {
         self.close_reason = match checks.tls {
-            None => {
-                let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(checks.access, None));
-                Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
-            }
+            None => self.plain_connection(stream, responses, checks.access).serve().await,
             // Boxes the future, because the state of a handshake is large. Without the box, every connection task would
             // include space for that state, even without TLS.
             Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, checks.access, &stop)).await,
         };
+    }
+
+    fn plain_connection(
+        &self,
+        stream: TcpStream,
+        responses: Arc<ResponseQueue>,
+        access: Arc<Access>,
+    ) -> Connection<TcpStream> {
+        let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(access, None));
+        Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses)
     }
 
     async fn serve_securely(
@@ -108,6 +115,10 @@ impl Accepted {
         stop: &Stop,
     ) -> CloseReason {
         let deadline = self.shared.limits().handshake_deadline;
+        let patience = tokio::time::timeout(deadline, stop.requested(Urgency::Drain));
+        if let Some(_counted) = tls.admit_plain(&stream, patience).await {
+            return self.plain_connection(stream, responses, access).serve().await;
+        }
         let mut handshake = std::pin::pin!(tls.handshake(stream, deadline));
         let handshake = std::future::poll_fn(|context| {
             // Commit this thread's pending writes before the handshake. A handshake computes a signature, which would

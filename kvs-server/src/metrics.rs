@@ -39,7 +39,7 @@ use registry::Builder;
 pub(crate) use figures::Figures;
 pub(crate) use load::{load_section, redis_stats};
 pub(crate) use requests::{Reads, RequestMetrics, is_failure};
-pub(crate) use tls::TlsMetrics;
+pub(crate) use tls::{PlainConnection, TlsMetrics};
 
 /// The reasons for which an admin connection is closed.
 const ADMIN_CLOSE_REASONS: [CloseReason; 3] = [CloseReason::Client, CloseReason::Timeout, CloseReason::Error];

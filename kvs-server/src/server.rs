@@ -294,6 +294,7 @@ impl Server {
         let info = ServerInfo {
             metrics: Arc::clone(metrics),
             started: self.state.started,
+            data_dir: self.state.data_dir.path.clone(),
             threads: settings.threads,
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),

@@ -99,6 +99,8 @@ pub struct Settings {
     pub auth_tokens: Option<PathBuf>,
     /// TLS for clients, if enabled.
     pub tls: Option<TlsSettings>,
+    /// Whether a port with TLS also serves clients without it; `None` is false.
+    pub tls_allow_plain: Option<bool>,
     /// The members of a replicated store, if the server is one of them.
     pub replication: Option<ReplicationSettings>,
     /// The shards, if the store serves cluster clients.
@@ -154,6 +156,7 @@ impl Settings {
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
+            tls_allow_plain: config.tls.as_ref().and_then(|tls| tls.allow_plain),
             tls: tls_settings(config.tls.unwrap_or_default()).map_err(ServerError::Configuration)?,
             replication: replication_settings(config.replication.unwrap_or_default())
                 .map_err(ServerError::Configuration)?,
@@ -260,6 +263,7 @@ impl Settings {
                 key: Some(name(key)),
                 client_ca: clients.as_ref().map(|(ca, _)| name(ca)),
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
+                allow_plain: self.tls_allow_plain,
             }),
             replication: self.replication.as_ref().map(
                 |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms, domain, archived }| {
@@ -400,6 +404,8 @@ mod tests {
             ("cache: {prefixes: 'a,'}", &["cache-prefixes", "empty"]),
             ("cache: {prefixes: ['views/*']}", &["cache-prefixes", "views/*"]),
             ("{engine: sled, cache: {databases: 1}}", &["cache-databases", "sled"]),
+            ("tls: {allowPlain: true}", &["tls-allow-plain", "tls-cert"]),
+            ("tls: {cert: a, key: b, clientCa: c, allowPlain: true}", &["tls-allow-plain", "optional"]),
             ("tls: {cert: a}", &["tls-cert", "tls-key"]),
             ("{engine: sled, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sled"]),
             ("replication: {roundTripMs: 1001}", &["replication-round-trip-ms", "1 to 1000"]),
@@ -427,6 +433,7 @@ mod tests {
             Settings::from_config(member.clone()).unwrap();
             Settings::from_config(ServerConfig { allow_unauthenticated: Some(false), ..member }).unwrap_err();
             let tls = |mode| TlsConfig {
+                allow_plain: None,
                 cert: Some("cert".into()),
                 key: Some("key".into()),
                 client_ca: Some("ca".into()),

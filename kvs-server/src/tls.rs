@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * the server supports TLS 1.3 and 1.2, with the cryptography library `ring`;
-//! * a mismatched certificate and key never replace a matching pair;
-//! * a client that does not use TLS is disconnected without a response;
+//! * a mismatched certificate and key never replace a matching pair, and an expired certificate replaces no other;
+//! * a client that does not use TLS is disconnected without a response, unless `tls.allowPlain` is set;
 //! * every handshake has a deadline and a memory limit.
 
 mod bounded;
@@ -18,23 +18,27 @@ use rustls::ServerConfig;
 use tokio::net::TcpStream;
 
 use crate::error::ServerError;
-use crate::metrics::TlsMetrics;
+use crate::metrics::{PlainConnection, TlsMetrics};
 use crate::protocol::TLS_HANDSHAKE;
 use crate::settings::TlsSettings;
 
 use bounded::SecureStream;
+use files::{check_expiry, load_files};
 
-pub(crate) use files::load_files;
+pub(crate) use files::load_unexpired;
 
 /// TLS for clients.
 pub(crate) struct Tls {
     settings: TlsSettings,
+    allows_plain: bool,
     /// The rustls configuration, which is replaced as a whole when the files change. The lock is held only to clone or
     /// swap the `Arc`.
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
     /// Throttles the log message about failed handshakes, so that a port scanner can't fill the disk.
     failed: LogThrottle,
+    /// Throttles the log message about clients without TLS.
+    plain: LogThrottle,
 }
 
 impl Tls {
@@ -42,10 +46,19 @@ impl Tls {
     ///
     /// # Errors
     /// [`ServerError::Configuration`] names the file and what is wrong with it.
-    pub(crate) fn load(settings: TlsSettings, metrics: TlsMetrics) -> Result<Arc<Self>, ServerError> {
+    pub(crate) fn load(
+        settings: TlsSettings,
+        allows_plain: bool,
+        metrics: TlsMetrics,
+    ) -> Result<Arc<Self>, ServerError> {
         let (config, validity) = load_files(&settings)?;
         metrics.serves(validity);
-        Ok(Arc::new(Self { settings, config: RwLock::new(config), metrics, failed: LogThrottle::default() }))
+        // The member must start, because its group needs its vote.
+        if let Err(error) = check_expiry(&settings, validity) {
+            tracing::error!(%error, "clients will refuse the certificate");
+        }
+        let (failed, plain) = Default::default();
+        Ok(Arc::new(Self { settings, allows_plain, config: RwLock::new(config), metrics, failed, plain }))
     }
 
     /// Reads the files again. New connections use the new files; open connections continue.
@@ -53,16 +66,36 @@ impl Tls {
     /// # Errors
     /// The same errors as [`load`](Self::load). After an error, the previous certificate and key stay in use.
     pub(crate) fn reload(&self) -> Result<(), ServerError> {
-        let (config, validity) = load_files(&self.settings)?;
+        let (config, validity) = load_unexpired(&self.settings)?;
         self.metrics.serves(validity);
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
         Ok(())
+    }
+
+    /// Admits a client without TLS, if the settings allow that. A client that is silent until `patience` ends counts as
+    /// such a client, because pools open connections long before they use them.
+    pub(crate) async fn admit_plain(&self, stream: &TcpStream, patience: impl Future) -> Option<PlainConnection> {
+        if !self.allows_plain {
+            return None;
+        }
+        let mut first = [0];
+        let is_plain = tokio::select! {
+            biased;
+            count = stream.peek(&mut first) => matches!(count, Ok(1)) && first[0] != TLS_HANDSHAKE,
+            _ = patience => true,
+        };
+        if is_plain && let Some(times) = self.plain.count() {
+            let client = stream.peer_addr().ok().map(tracing::field::display);
+            tracing::info!(client, times, "a client has connected without TLS");
+        }
+        is_plain.then(|| self.metrics.count_plain())
     }
 
     /// Performs the handshake with a client. If the handshake fails or times out, counts and logs the failure and
     /// returns `None`. The exception is a client that disconnects without sending anything. It is not counted, because
     /// load balancers check the port this way.
     pub(crate) async fn handshake(&self, stream: TcpStream, deadline: Duration) -> Option<SecureStream> {
+        let client = stream.peer_addr().ok().map(tracing::field::display);
         let result = tokio::time::timeout(deadline, self.try_handshake(stream)).await;
         let error = match result.unwrap_or_else(|_| Err(io::Error::other("the handshake timed out"))) {
             Ok(secured) => return secured.inspect(|_| self.metrics.succeeded.inc()),
@@ -70,7 +103,7 @@ impl Tls {
         };
         self.metrics.failed.inc();
         if let Some(failed) = self.failed.count() {
-            tracing::warn!(%error, failed, "a client was disconnected on the TLS port: {error}");
+            tracing::warn!(%error, client, failed, "a client was disconnected on the TLS port: {error}");
         }
         None
     }

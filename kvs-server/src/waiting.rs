@@ -20,6 +20,9 @@ use tokio::sync::watch;
 use arrivals::Arrivals;
 use waiters::Waiters;
 
+/// Answers a question of another member that is not about clients.
+type AnswerOther = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
+
 /// The waiting clients of one server.
 pub(crate) struct Waiting {
     pub(crate) waiters: Arc<Waiters>,
@@ -27,6 +30,7 @@ pub(crate) struct Waiting {
     pub(crate) arrivals: Arc<Arrivals>,
     /// The connections that use RESP, about which other members ask through the feed.
     pub(crate) clients: Arc<Clients>,
+    answer_other: AnswerOther,
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
     watchers: watch::Sender<u64>,
     evicted_keys: IntCounter,
@@ -48,13 +52,23 @@ impl Waiting {
         feed: Option<Arc<Feed>>,
         channels: Arc<Channels>,
         clients: Arc<Clients>,
+        answer_other: AnswerOther,
         evicted_keys: IntCounter,
         expired_fields: IntCounter,
     ) -> Arc<Self> {
         let waiters = Arc::new(Waiters::new(feed.as_ref()));
         let watchers = watch::Sender::new(0);
         let arrivals = Arc::default();
-        let waiting = Arc::new(Self { waiters, channels, arrivals, clients, watchers, evicted_keys, expired_fields });
+        let waiting = Arc::new(Self {
+            waiters,
+            channels,
+            arrivals,
+            clients,
+            answer_other,
+            watchers,
+            evicted_keys,
+            expired_fields,
+        });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -147,6 +161,9 @@ impl Listener for Waiting {
 
     fn answer(&self, question: &str) -> Option<String> {
         let unblock = |number, with_error| self.waiters.unblock(number, with_error);
-        Some(ClientQuery::from_json(question)?.run(&self.clients, &unblock))
+        match ClientQuery::from_json(question) {
+            Some(query) => Some(query.run(&self.clients, &unblock)),
+            None => (self.answer_other)(question),
+        }
     }
 }

@@ -5,6 +5,7 @@ mod access_matrix;
 mod admin;
 mod against_redis;
 mod aliases;
+mod audit;
 mod clients;
 mod command_line;
 mod commands;

@@ -407,3 +407,31 @@ fn the_validity_is_read_in_both_formats_of_time_and_never_from_a_part() {
     assert_eq!(validity(der), Some(Validity { not_before_s: 86_400, not_after_s: 2_524_608_000 }));
     (0..der.len()).for_each(|end| assert_eq!(validity(&der[..end]), None));
 }
+
+#[test]
+fn with_allow_plain_the_port_serves_both_kinds_of_client_and_counts_the_plain_ones() {
+    let (here, ca) = (tempdir().unwrap(), Ca::new());
+    let mut flags = Files::write(here.path(), &ca, &ca.server()).flags();
+    flags.extend(["--tls-allow-plain=true", "--limits-handshake-deadline-ms=2000"].map(str::to_owned));
+    let server = start(here.path(), &flags);
+    let counts = |count| until("the gauge", || (server.metric("kvs_tls_plain_connections") == count).then_some(()));
+    let (mut plain, mut silent) = (Talk::plain(server.addr), Talk::plain(server.addr));
+    let mut secure = until("a handshake", || Talk::secure(server.addr, &client_config(&ca, None)).ok());
+    assert_eq!([plain.ask(PING).unwrap(), secure.ask(PING).unwrap()], [PONG; 2]);
+    counts(2.0);
+    assert_eq!(silent.ask(PING).unwrap(), PONG, "a pooled connection outlasts the deadline of a handshake");
+    drop((plain, silent));
+    counts(0.0);
+    assert!(server.stop().contains("connected without TLS"));
+}
+
+#[test]
+fn an_expired_certificate_does_not_replace_a_valid_one() {
+    let (here, ca) = (tempdir().unwrap(), Ca::new());
+    let files = Files::write(here.path(), &ca, &ca.server());
+    let server = start(here.path(), &files.flags());
+    files.replace(&ca.ending("localhost", 1_600_000_000));
+    server.signal(Signal::HUP);
+    until("the reload is refused", || server.log().contains("has expired").then_some(()));
+    assert_eq!(Talk::secure(server.addr, &client_config(&ca, None)).unwrap().ask(PING).unwrap(), PONG);
+}

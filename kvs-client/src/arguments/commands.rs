@@ -71,6 +71,9 @@ pub(crate) enum Command {
     /// Give up the keys of a shard that has lost its data and has no backup, so that its slots are served again
     #[command(after_help = "Examples:\n  kvs-client forfeit --shard 1\n  kvs-client forfeit --shard 1 --yes")]
     Forfeit(ForfeitFlags),
+    /// Erase deleted values from the files of each member in turn, while the store serves; prints the reclaimed space
+    #[command(after_help = "Examples:\n  kvs-client compact\n  kvs-client compact --store shop/orders")]
+    Compact,
     /// Measure the throughput and latency of a server under load
     #[command(
         after_help = "Examples:\n  kvs-client bench --connections 64 --reads 90\n  kvs-client bench --rate 1000 --duration 60"

@@ -1,6 +1,6 @@
 //! `status`: prints the address, the response time and the state of a server.
 
-mod format;
+pub(super) mod format;
 mod sections;
 mod shards;
 mod slow;

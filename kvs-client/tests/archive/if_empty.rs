@@ -18,14 +18,14 @@ impl Scene {
         (outcome, fs::read_to_string(self.path("message")).ok())
     }
 
-    /// Asserts that a restore into a new directory is refused as ambiguous, and creates nothing.
+    /// Asserts that a restore into a new directory is refused as ambiguous, and creates no store.
     #[track_caller]
     fn assert_ambiguous(&self, store: &str, words: &str) {
         let (outcome, message) = self.restore_if_empty("new", store);
         assert_ne!(outcome.code, Some(0));
         let message = message.unwrap();
         assert!(message.contains("BackupAmbiguous") && message.contains(words), "{message}");
-        assert!(!self.path("new").exists());
+        assert!(!self.path("new/MANIFEST").exists());
     }
 }
 
@@ -65,7 +65,7 @@ fn one_command_serves_the_first_day_each_restart_and_a_lost_store() {
 fn an_archive_that_another_store_owns_or_writes_is_refused() {
     let scene = Scene::new(None);
     let server = scene.named_member("data", STORE);
-    // The restore waits 18 s for an upload.
+    // The restore waits 36 s for an upload.
     let _archiver = scene.start_archiver(server.addr, "--interval 1s");
     scene.wait_until_archived();
     scene.assert_ambiguous("shop/carts", "only of shop/orders");
@@ -88,4 +88,28 @@ fn an_archive_with_former_data_is_refused() {
         drop(scene.archive(&scene.named_member(directory, STORE), "1d"));
     }
     scene.assert_ambiguous(STORE, "the store started empty");
+}
+
+#[test]
+fn a_copy_that_has_seen_the_archive_grow_waits_for_a_user_and_is_then_archived_at_once() {
+    let scene = Scene::new(None);
+    let server = scene.named_member("data", STORE);
+    // The silence of this archive is 18 s.
+    let archiver = scene.start_archiver(server.addr, "--interval 500ms");
+    scene.wait_until_archived();
+    scene.assert_ambiguous(STORE, "another store is writing");
+    drop((archiver, server));
+    scene.assert_ambiguous(STORE, "delete new/other-writer.json");
+    let elsewhere = format!("kvs-server restore --from own --until latest --if-empty --store {STORE} --data-dir new");
+    assert!(scene.succeed(&elsewhere).contains("starts empty"));
+    scene.copy("new", "empty");
+    scene.named_member("empty", STORE).succeed("set order 1");
+
+    fs::remove_file(scene.path("new/other-writer.json")).unwrap();
+    assert_eq!(scene.restore_if_empty("new", STORE).0.code, Some(0));
+    let restored = scene.named_member("new", STORE);
+    let mut archiver = scene.command(&format!("kvs-client --addr {} archive TARGET --interval 500ms", restored.addr));
+    let _archiver = kvs_testing::Running(archiver.stderr(fs::File::create(scene.path("log")).unwrap()).spawn().unwrap());
+    let log = until("a timeline begins", || fs::read_to_string(scene.path("log")).ok().filter(|it| it.contains("began")));
+    assert!(!log.contains("without an upload"), "{log}");
 }

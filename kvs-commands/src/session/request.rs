@@ -169,6 +169,13 @@ impl Request {
         self.commands().iter().any(|command| command.row.access.flags.contains(&"pubsub"))
     }
 
+    /// The names of the commands in this request that administer the server, except flushes of keys.
+    #[doc(hidden)]
+    #[inline]
+    pub fn administrative_commands(&self) -> impl Iterator<Item = &'static str> {
+        self.commands().iter().filter(|command| command.row.is_audited).map(|command| command.row.name)
+    }
+
     /// The command, if its result may be a [`Wait`](crate::Wait).
     #[inline]
     #[must_use]

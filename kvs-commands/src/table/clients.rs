@@ -20,7 +20,7 @@ pub(super) const ROWS: &[Row] = &[
         connection_row("client|id", 2, OPEN, |host, _| Ok(Value::count(host.client().number)), "Returns its number."),
         connection_row("client|info", 2, OPEN, info, "Describes the connection."),
         group_row("client|kill (address | (filter value)...)", -3, MANAGE, kill,
-            "Closes the connections that match filters.").pace(Pace::AsksMembers),
+            "Closes the connections that match filters.").audited().pace(Pace::AsksMembers),
         group_row("client|list [filter value]...", -2, INSPECT, list,
             "Describes the connections that match filters.").pace(Pace::AsksMembers),
         connection_row("client|no-evict (ON | OFF)", 3, OPEN, switch, "Has no effect, because no client is evicted."),
@@ -34,7 +34,7 @@ pub(super) const ROWS: &[Row] = &[
             tracking::tracking, "Reports the changes of keys that the client caches.").control(Control::Tracking),
         connection_row("client|trackinginfo", 2, INSPECT, tracking::info, "Returns the options of CLIENT TRACKING."),
         group_row("client|unblock id [TIMEOUT | ERROR]", -3, MANAGE, unblock,
-            "Ends the wait of a blocked connection.").pace(Pace::AsksMembers),
+            "Ends the wait of a blocked connection.").audited().pace(Pace::AsksMembers),
     ], "Names, describes and closes connections."),
 ];
 

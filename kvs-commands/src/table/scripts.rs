@@ -32,7 +32,7 @@ pub(super) const ROWS: &[Row] = &[
     parent_row("script", &[
         row("script|load script", 3, INSPECT, NO_KEY, load, "Adds a script to the cache; returns its SHA-1."),
         row("script|exists sha1...", -3, INSPECT, NO_KEY, exists, "Returns which scripts are cached."),
-        row("script|flush [ASYNC | SYNC]", -2, MANAGE, NO_KEY, flush, "Empties the cache."),
+        row("script|flush [ASYNC | SYNC]", -2, MANAGE, NO_KEY, flush, "Empties the cache.").audited(),
         group_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
     ], "Manages the cache of scripts."),
 ];

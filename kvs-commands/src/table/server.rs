@@ -22,14 +22,15 @@ pub(super) const ROWS: &[Row] = &[
         .covers(Coverage::Group),
     parent_row("config", &[
         group_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
-        member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats."),
+        member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats.").audited(),
         group_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
+            .audited()
             .pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
         member_row("slowlog|get [count]", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
         member_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them."),
-        member_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log."),
+        member_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log.").audited(),
     ], "Reads the slow log."),
 ];
 

@@ -45,10 +45,8 @@ impl Maintenance {
     pub fn decode(line: &[u8]) -> Option<Result<Decoded, Response>> {
         let Outline { log, forfeit, id } = serde_json::from_slice(line).ok()?;
         log.or(forfeit)?;
-        // The error of the parser could quote a long part of the input.
-        let invalid = WireError::new(ErrorCode::InvalidRequest, "the request has an unknown or invalid field");
         let decoded = serde_json::from_slice(line).map(|Line { request, shard, id }| (request, shard, id));
-        Some(decoded.map_err(|_| Response { body: Err(invalid), id }))
+        Some(decoded.map_err(|_| invalid(id)))
     }
 
     /// The request as a JSON object.
@@ -56,6 +54,11 @@ impl Maintenance {
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("numbers and texts can be written as JSON")
     }
+}
+
+/// The error of the parser is left out, because it could quote a long part of the input.
+pub(super) fn invalid(id: Option<RequestId>) -> Response {
+    Response { body: Err(WireError::new(ErrorCode::InvalidRequest, "the request has an unknown or invalid field")), id }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use kvs_engine::log::{Entry, FramedLog, ReadLimits};
 use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Result};
 use kvs_protocol::archive::{EntryName, Event, Lead, Mark, Page};
-use kvs_protocol::channels::{FLUSH_NOTE, LEAD_NOTE};
+use kvs_protocol::channels::{FLUSH_NOTE, LEAD_NOTE, PROGRESS_NOTE, UPLOAD_NOTE};
 use kvs_protocol::shards::Slots;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -50,6 +50,22 @@ pub(crate) fn read(frontend: &Frontend, after: Option<&EntryName>, send: Sink<'_
     let page = Page { progress: frontend.store.notes.archive().as_deref().cloned(), ..page };
     let after = after.filter(|after| after.group == page.head.group).map(|after| after.index);
     local.check_read(Pages { log: &frontend.log, local }.fill(page, after, send))
+}
+
+/// Whether a log has any report of an archiver.
+pub(crate) fn has_archiver_report(log: &FramedLog) -> Result<bool> {
+    let (mut next, last) = (log.first_sequence(), log.last_sequence());
+    while next <= last {
+        let entries = log.read_appended(next, ReadLimits { records: usize::MAX, bytes: READ_BYTES })?;
+        next = entries.last().map_or(last, |entry| entry.sequence) + 1;
+        for entry in &entries {
+            let Line { write } = serde_json::from_slice(&entry.payload).map_err(undecodable)?;
+            if write.is_some_and(|batch| batch.messages.iter().any(|message| message.channel == PROGRESS_NOTE)) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// The state of a store, without entries. `is_first` says whether it is shard 0.
@@ -149,6 +165,7 @@ fn describe(page: &mut Page, entry: &Entry) -> serde_json::Result<()> {
     page.at = page.at.max(batch.at);
     page.has_changes |= batch.operations.iter().any(|operation| !operation.get().starts_with(READ_OPERATION));
     let notes = |channel: &'static [u8]| batch.messages.iter().filter(move |message| message.channel == channel);
+    page.has_changes |= notes(UPLOAD_NOTE).next().is_some();
     for flush in notes(FLUSH_NOTE) {
         page.marks.push(Mark { index, at: page.at, event: Event::Flush(serde_json::from_slice(&flush.payload)?) });
     }

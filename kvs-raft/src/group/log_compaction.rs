@@ -33,10 +33,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
         let (appended, is_archive_behind) = (node.frontend.log.stats().appended_bytes, is_archive_behind(&node));
         // The first snapshot is the state at the start, so the first compaction purges all earlier entries. They count
         // only once the archive has them, or the volume is full.
-        let may_have_archive =
-            node.frontend.store.notes.archive().is_none() && node.started_at.elapsed() < ARCHIVER_GRACE;
         let inherited =
-            if (is_archive_behind || may_have_archive) && node.frontend.has_space() { 0 } else { initial_bytes };
+            if (is_archive_behind || may_have_archive(&node)) && node.frontend.has_space() { 0 } else { initial_bytes };
         let limit = if is_archive_behind { MAX_LOG_BYTES } else { bytes_for_members(&node) };
         // The store needs space to grow.
         let limit = limit.min(node.local().free_bytes() / 4).max(1);
@@ -87,6 +85,11 @@ fn bytes_for_members(node: &Node) -> u64 {
     }
     let store = node.frontend.store.get().stats();
     (store.live_bytes + store.dead_bytes).clamp(LOG_BYTES, MAX_LOG_BYTES)
+}
+
+/// Whether an archiver may exist that has not reported since the start of this member.
+pub(crate) fn may_have_archive(node: &Node) -> bool {
+    node.frontend.store.notes.archive().is_none() && node.started_at.elapsed() < ARCHIVER_GRACE
 }
 
 /// Whether the next compaction would purge entries that the archive lacks.

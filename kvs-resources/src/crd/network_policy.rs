@@ -18,6 +18,11 @@ pub struct NetworkPolicyOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub clients: Option<Vec<NetworkPeer>>,
+
+    /// Sources that can connect to the admin port, besides the operator. If empty: only the operator. If unset: everyone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub monitoring: Option<Vec<NetworkPeer>>,
 }
 
 /// Whether the operator creates a NetworkPolicy.
@@ -30,11 +35,11 @@ pub enum NetworkPolicyMode {
     Disabled,
 }
 
-/// Pods, namespaces or IP addresses that can connect to the client port.
+/// Pods, namespaces or IP addresses that can connect to a port.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.ipBlock) != (has(self.podSelector) || has(self.namespaceSelector))").message(
-    "each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both"
+    "each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both"
 ))]
 pub struct NetworkPeer {
     /// Selects pods, in the same namespace unless namespaceSelector is set. {} selects all.

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 #[x_kube(validation = Rule::new("!has(self.mode) || self.mode == 'Disabled' || has(self.secretName) != has(self.issuerRef)").message(
     "tls needs exactly one of secretName (a Secret with tls.crt and tls.key) and issuerRef (of cert-manager) while tls.mode is not Disabled"
 ))]
+#[x_kube(validation = Rule::new("!has(self.allowPlain) || !self.allowPlain || !has(self.mode) || self.mode != 'Mutual'").message(
+    "tls.allowPlain would admit clients without a certificate; use tls.mode Server until all clients use TLS"
+))]
 pub struct Tls {
     /// Disabled: plain TCP. Server: TLS with a server certificate. Mutual: clients need a certificate, too.
     #[serde(default)]
@@ -25,6 +28,20 @@ pub struct Tls {
     /// The cert-manager issuer of the certificate. The certificate is stored in the Secret NAME-tls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerRef>,
+
+    /// With mode Server, also serve clients without TLS, so that a running store gets TLS without an outage.
+    /// Remove it when all clients use TLS. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_plain: Option<bool>,
+}
+
+impl Tls {
+    /// Whether all clients must use TLS. Otherwise our own clients use none, because some members may still lack it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_required(&self) -> bool {
+        self.mode == TlsMode::Mutual || self.mode == TlsMode::Server && self.allow_plain != Some(true)
+    }
 }
 
 /// Mode of TLS.
@@ -47,9 +64,14 @@ pub struct IssuerRef {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 
-    /// Kind of the issuer: Issuer or ClusterIssuer.
+    /// Kind of the issuer: Issuer or ClusterIssuer. For other kinds, see externalKind.
     #[serde(default)]
     pub kind: IssuerKind,
+
+    /// Kind of an external issuer, for example AWSPCAClusterIssuer. It replaces kind, and needs group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub external_kind: Option<String>,
 
     /// API group of the issuer.
     #[serde(default = "cert_manager")]

@@ -13,8 +13,9 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use kvs_protocol::hand_over::Following;
 use kvs_protocol::status::Status;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -52,8 +53,7 @@ async fn serve(listener: TcpListener, status: Status, standby: Arc<StandbyStatus
             tokio::time::sleep(ACCEPT_RETRY).await;
             continue;
         };
-        let status = Status { standby: Some(standby.progress.borrow().clone()), ..status.clone() };
-        clients.push_back(tokio::spawn(respond(stream, status, Arc::clone(&standby))));
+        clients.push_back(tokio::spawn(respond(stream, status.clone(), Arc::clone(&standby))));
         if clients.len() > MAX_ADMIN_CONNECTIONS {
             clients.pop_front().inspect(|oldest| oldest.abort());
         }
@@ -62,14 +62,12 @@ async fn serve(listener: TcpListener, status: Status, standby: Arc<StandbyStatus
 
 async fn respond(stream: TcpStream, status: Status, standby: Arc<StandbyStatus>) {
     let service = service_fn(|request: Request<Incoming>| {
-        if status.store.is_some()
-            && let Some(room) = request.uri().query().and_then(|query| query.strip_prefix("room="))
-        {
-            standby.set_room(room != "no");
-        }
-        std::future::ready(Ok::<_, Infallible>(match request.uri().path() {
-            "/status" => response(StatusCode::OK, "application/json", format!("{}\n", serde_json::json!(status))),
-            _ => response(StatusCode::NOT_FOUND, "text/plain", "a standby has only /status\n"),
+        std::future::ready(Ok::<_, Infallible>(match (request.method(), request.uri().path()) {
+            (&Method::GET, "/status") => {
+                response(StatusCode::OK, "application/json", report(&status, &standby, request.uri().query()))
+            }
+            (&Method::HEAD, "/status") => response(StatusCode::OK, "application/json", report(&status, &standby, None)),
+            _ => response(StatusCode::NOT_FOUND, "text/plain", "a standby has only GET /status\n"),
         }))
     });
     let connection = http1::Builder::new()
@@ -77,4 +75,15 @@ async fn respond(stream: TcpStream, status: Status, standby: Arc<StandbyStatus>)
         .max_buf_size(ADMIN_HEAD_BYTES)
         .serve_connection(TokioIo::new(stream), service);
     let _ = tokio::time::timeout(ADMIN_DEADLINE, connection).await;
+}
+
+/// Records the query, and returns the body of `/status`. Released operators send the query with GET.
+fn report(status: &Status, standby: &StandbyStatus, query: Option<&str>) -> String {
+    match query.filter(|_| status.store.is_some()) {
+        Some("room=yes") => standby.set_room(true),
+        Some("room=no") => standby.set_room(false),
+        _ => {}
+    }
+    let following = Following { lacks_room: standby.lacks_room().then_some(true), ..standby.progress.borrow().clone() };
+    format!("{}\n", serde_json::json!(Status { standby: Some(following), ..status.clone() }))
 }

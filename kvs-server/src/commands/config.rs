@@ -59,7 +59,7 @@ impl Config {
 /// Checks a configuration file and the files that it names, as the server does at its start.
 fn check(file: &Path, out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let settings = Arguments::of_file(file.to_owned()).settings()?;
-    settings.tls.as_ref().map(tls::load_files).transpose()?;
+    settings.tls.as_ref().map(tls::load_unexpired).transpose()?;
     settings.auth_tokens.as_deref().map(Credentials::read).transpose()?;
     #[cfg(feature = "replication")]
     if let Some(replication) = &settings.replication {

@@ -206,7 +206,7 @@ impl Restore {
         // The interrupted restore has passed this check, and has all its files.
         if !is_interrupted
             && let Some((store, until)) = self.wanted_store().zip(self.until)
-            && !own_archive::may_restore(&from, store, until)?
+            && !own_archive::may_restore(&from, store, until, &data_dir)?
         {
             let text = format!("the archive in {from} is empty, so the store starts empty");
             return Ok(if self.json { json!({"empty": true}).to_string() } else { text });

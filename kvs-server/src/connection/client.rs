@@ -61,10 +61,21 @@ impl Client {
             if exceeds_limit(code) {
                 self.shared.metrics.requests.exceeded_limit(message);
             }
+            if matches!(code, ErrorCode::Unauthenticated | ErrorCode::Forbidden) {
+                self.log_refusal(request, code);
+            }
             self.shared.failed_requests.note(request.operation, code, message, || self.name_of(request));
         }
         if took >= self.limits.slow_request {
             self.log_slow(request, times, code, now);
+        }
+    }
+
+    fn log_refusal(&self, request: &PendingRequest, code: ErrorCode) {
+        let command = self.command_of(&request.format).unwrap_or(request.operation.into_str());
+        // The handler has logged a wrong token, because the client may leave before the delayed response.
+        if !matches!(command, "auth" | "hello") {
+            self.shared.handler.refusals.denied(&self.peer(), command, code);
         }
     }
 
@@ -120,13 +131,9 @@ impl Client {
         name: RequestName,
         latency: Latency,
     ) {
-        let command = match format {
-            ResponseFormat::Resp(format) => self.shared.resp_clients.statistics.name_of(format.command),
-            ResponseFormat::Json(..) | ResponseFormat::Http => None,
-        };
-        let peer = self.responses.get().and_then(Weak::upgrade).map(|responses| responses.peer(None));
-        let client = peer.map(|Peer { address, name, .. }| (address, name)).unwrap_or_default();
-        let token_name = self.session.token_name();
+        let command = self.command_of(format);
+        let Peer { address, name: client_name, token_name, .. } = self.peer();
+        let client = (address, client_name);
         self.shared.metrics.requests.was_slow();
         self.shared.handler.slow_log().note(SlowRequest {
             operation,
@@ -137,6 +144,19 @@ impl Client {
             name,
             latency,
         });
+    }
+
+    /// The name of a Redis command.
+    fn command_of(&self, format: &ResponseFormat) -> Option<&'static str> {
+        match format {
+            ResponseFormat::Resp(format) => self.shared.resp_clients.statistics.name_of(format.command),
+            ResponseFormat::Json(..) | ResponseFormat::Http => None,
+        }
+    }
+
+    fn peer(&self) -> Peer {
+        let responses = self.responses.get().and_then(Weak::upgrade);
+        responses.map(|responses| responses.peer(self.session.token_name())).unwrap_or_default()
     }
 
     fn name_of(&self, request: &PendingRequest) -> RequestName {

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use kvs_commands::Request;
 use kvs_engine::{Complete as _, DiskRead};
+use kvs_protocol::compact::CompactRequest;
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
@@ -68,6 +69,11 @@ impl Job {
                         Maintenance::Forfeit {} => self.run_slowly(move |job| job.maintain(number, work)),
                     };
                 }
+                Some((request, Task::Compact(work))) => {
+                    let number = *self.current.insert(request.number);
+                    self.responses.begin(request, now);
+                    return self.run_slowly(move |job| job.compact(number, work));
+                }
                 Some((request, Task::Refuse(error))) => {
                     self.responses.refuse(request, error, now);
                     continue;
@@ -109,7 +115,14 @@ impl Job {
     }
 
     fn maintain(&mut self, number: u64, work: Maintenance) {
-        self.responses.finish(number, self.handler.maintain(work, &self.session));
+        let peer = self.responses.peer(self.session.token_name());
+        self.responses.finish(number, self.handler.maintain(work, &self.session, &peer));
+        self.current = None;
+    }
+
+    fn compact(&mut self, number: u64, work: CompactRequest) {
+        let peer = self.responses.peer(self.session.token_name());
+        self.responses.finish(number, self.handler.compact(work, &self.session, &peer));
         self.current = None;
     }
 

@@ -60,7 +60,7 @@ impl Pipeline {
     pub(super) fn push(&mut self, work: Task, format: ResponseFormat, received: Instant) {
         let ((operation, weight), payload_bytes, is_barrier) = match &work {
             Task::Run(request) => (request.label(), payload_bytes(request), request.is_barrier()),
-            Task::Maintain(Maintenance::Log(_)) => ((Label::Backup, 1), 0, true),
+            Task::Maintain(Maintenance::Log(_)) | Task::Compact(_) => ((Label::Backup, 1), 0, true),
             Task::Maintain(Maintenance::Forfeit {}) => ((Label::Info, 1), 0, true),
             Task::Refuse(error) => ((Label::Invalid, 1), error.message.len(), false),
         };

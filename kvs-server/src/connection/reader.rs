@@ -6,6 +6,7 @@
 use kvs_commands::json::{Shape, store_keys_in};
 use kvs_commands::{Accepted, Format, Request, Session, VALUE_LIMIT_ADVICE};
 use kvs_engine::PlainSet;
+use kvs_protocol::compact::CompactRequest;
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::watch::Watch;
@@ -77,10 +78,12 @@ impl Received {
             }
             Err(refusal) => refusal,
         };
-        let refusal = match is_unknown.then(|| Maintenance::decode(line)).flatten().unwrap_or(Err(refusal)) {
-            Ok((request, shard, id)) => {
-                return Self::Json(Task::Maintain(request), shard, ResponseFormat::Json(id, Shape::Whole));
-            }
+        let of_group = || match Maintenance::decode(line) {
+            Some(decoded) => Some(decoded.map(|(request, shard, id)| (Task::Maintain(request), shard, id))),
+            None => Some(CompactRequest::decode(line)?.map(|(request, shard, id)| (Task::Compact(request), shard, id))),
+        };
+        let refusal = match is_unknown.then(of_group).flatten().unwrap_or(Err(refusal)) {
+            Ok((task, shard, id)) => return Self::Json(task, shard, ResponseFormat::Json(id, Shape::Whole)),
             Err(refusal) => refusal,
         };
         let mut error = refusal.body.expect_err("a refusal is an error");

@@ -175,6 +175,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     let metrics = Arc::new(Metrics::new(labels, 1));
     let server_info = ServerInfo {
+        data_dir: Default::default(),
         metrics: Arc::clone(&metrics),
         started: Instant::now(),
         threads: 1,

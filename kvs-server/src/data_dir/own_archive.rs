@@ -3,9 +3,11 @@
 //! Invariants:
 //! * A store starts empty only if a complete listing has found no timeline and no damage.
 //! * A store is restored only from its own history, and only if no other store has written that history lately.
+//! * Once the archive has grown during the wait, only a user ends the wait.
 //! * A refusal becomes a condition of a KvsStore, so its text does not change between attempts.
 
 use std::io::{self, Write as _};
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,6 +17,7 @@ use kvs_objects::origin::Wanted;
 use kvs_protocol::termination::Refusal;
 
 use super::choice::{list_archive, resolve};
+use super::other_writer;
 use crate::error::ServerError;
 
 /// The silence of a timeline that records none, in milliseconds.
@@ -22,9 +25,9 @@ const DEFAULT_SILENCE_MS: u64 = 180_000;
 /// The time between two listings during the wait for an upload.
 const LISTING_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Whether the archive has data of `store` that may be restored to `until`. Returns `false` for an empty archive. If
-/// the last upload is recent, blocks until a running archiver would have made another one.
-pub(crate) fn may_restore(target: &Location, store: &str, until: Until) -> Result<bool, ServerError> {
+/// Whether the archive has data of `store` that may be restored into `directory`. Returns `false` for an empty
+/// archive. If the last upload is recent, blocks until the archive has been silent.
+pub(crate) fn may_restore(target: &Location, store: &str, until: Until, directory: &Path) -> Result<bool, ServerError> {
     let catalogue = list_archive(target)?;
     if catalogue.timelines.is_empty() {
         return match catalogue.damage.first() {
@@ -36,9 +39,18 @@ pub(crate) fn may_restore(target: &Location, store: &str, until: Until) -> Resul
         };
     }
     let own = own_history(target, store, catalogue)?;
-    resolve(target, &own, until)?;
-    wait_for_silence(target, store, &own)?;
-    Ok(true)
+    if !other_writer::is_recorded(directory, target)? {
+        resolve(target, &own, until)?;
+        if stays_silent(target, store, &own)? {
+            return Ok(true);
+        }
+        other_writer::record(directory, target)?;
+    }
+    Err(ambiguous(format!(
+        "another store is writing the archive in {target}, or did so while this one waited; make this store a standby, \
+         or give it a path of its own. If the other store is lost for good, delete {}, or this store with its volume",
+        directory.join(other_writer::NAME).display()
+    )))
 }
 
 /// The timelines of a store. Refuses an archive of other stores, and one that belongs to a standby.
@@ -61,12 +73,12 @@ fn own_history(target: &Location, store: &str, catalogue: Catalogue) -> Result<C
     Ok(own)
 }
 
-/// Refuses an archive that grows. An idle archiver uploads three times within the silence of its timeline, so half of
-/// that time without an upload shows that it has stopped.
-fn wait_for_silence(target: &Location, store: &str, own: &Catalogue) -> Result<(), ServerError> {
+/// Waits as long as an archiver waits for the path of another store, so that the restored store is archived at once.
+/// Returns `false` if the archive grows meanwhile.
+fn stays_silent(target: &Location, store: &str, own: &Catalogue) -> Result<bool, ServerError> {
     let wait = last_timelines(own).map(remaining_silence).max().unwrap_or_default();
     if wait.is_zero() {
-        return Ok(());
+        return Ok(true);
     }
     let _ = writeln!(
         io::stderr(),
@@ -77,19 +89,17 @@ fn wait_for_silence(target: &Location, store: &str, own: &Catalogue) -> Result<(
     while let Some(left) = deadline.checked_duration_since(Instant::now()) {
         thread::sleep(left.min(LISTING_INTERVAL));
         if last_entries(&own_history(target, store, list_archive(target)?)?) != last_entries(own) {
-            return Err(ambiguous(format!(
-                "another store is writing the archive in {target}; make this store a standby, or give it a path of its own"
-            )));
+            return Ok(false);
         }
     }
-    Ok(())
+    Ok(true)
 }
 
-/// An upload in the future has the time of a wrong clock, and counts as made now.
+/// An upload in the future has the time of a wrong clock, and at most doubles the wait.
 fn remaining_silence(timeline: &Timeline) -> Duration {
     let silence_ms = timeline.begin.as_ref().map_or(DEFAULT_SILENCE_MS, |begin| begin.silence_ms);
-    let age_ms = time::now().saturating_sub(timeline.last_time());
-    Duration::from_millis((silence_ms / 2).saturating_sub(age_ms))
+    let left_ms = timeline.last_time().saturating_add(silence_ms).saturating_sub(time::now());
+    Duration::from_millis(left_ms.min(silence_ms.saturating_mul(2)))
 }
 
 /// The last timeline of each shard.

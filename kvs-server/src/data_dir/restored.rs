@@ -50,7 +50,7 @@ use super::identity::{IDENTITY_NAME, Identity};
 use super::replay::Replayed;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use super::standby_status::StandbyStatus;
-use super::{DataDir, checksums, download};
+use super::{DataDir, checksums, download, other_writer};
 use crate::digest::digest;
 use crate::error::ServerError;
 
@@ -289,8 +289,8 @@ impl RestoreRequest<'_> {
     /// restore.
     fn check_target(&self) -> Result<(), ServerError> {
         let names = if_exists(names_in(self.to)).map_err(failed("cannot list", self.to))?.unwrap_or_default();
-        let is_foreign =
-            |name: &&OsString| ![LOCK_NAME, LOST_AND_FOUND_NAME, SCRATCH_NAME].iter().any(|known| name == known);
+        let known = [LOCK_NAME, LOST_AND_FOUND_NAME, SCRATCH_NAME, other_writer::NAME];
+        let is_foreign = |name: &&OsString| !known.iter().any(|known| name == known);
         names.iter().find(is_foreign).map_or(Ok(()), |name| Err(self.not_empty(name)))
     }
 
@@ -361,6 +361,7 @@ pub(crate) fn is_unopened(directory: &Path) -> bool {
 
 /// Records that a server has opened a directory. A failure, as on a full volume, must not prevent the start.
 pub(crate) fn record_opened(directory: &Path) {
+    other_writer::forget(directory);
     if let Some(note) = note(directory).ok().flatten().filter(|note| note.is_unopened)
         && let Err(error) = small_file::write_json(directory, MARKER_NAME, &Note { is_unopened: false, ..note })
     {

@@ -18,8 +18,7 @@ impl StandbyStatus {
     }
 
     /// Whether the operator has said that the cluster would refuse the other members.
-    #[cfg(feature = "replication")]
-    pub(super) fn lacks_room(&self) -> bool {
+    pub(crate) fn lacks_room(&self) -> bool {
         self.lacks_room.load(Ordering::Relaxed)
     }
 }

@@ -17,6 +17,7 @@ use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
 use super::group_log::{GroupLog, run_batch};
 use super::server_info::ServerInfo;
+use crate::diagnostics::audit;
 use crate::limits::NUMBERED_PAGE_BYTES;
 use crate::responses::peer::Peer;
 
@@ -194,10 +195,7 @@ impl AllKeys {
             (Some(_), false) => "all keys of a database",
             (Some(_), true) => "the keys with a prefix",
         };
-        let (client, connection) = (peer.address.map(tracing::field::display), peer.connection);
-        let client_name = Some(&peer.name).filter(|name| !name.is_empty());
-        let token_name = peer.token_name.as_deref();
-        tracing::info!(client, client_name, token_name, connection, database, "a client flushes {keys}");
+        audit::act(peer, "flush", database, &format!("flushes {keys}"));
         if !has_prefix {
             self.record_flush(database)?;
         }

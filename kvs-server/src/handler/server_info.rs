@@ -3,6 +3,7 @@
 //! Invariant: the response contains no key, value, secret or path of the server.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,7 @@ const DEFAULT_SECTIONS: &[&str] = &["clients", "server", "store"];
 pub(crate) struct ServerInfo {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) started: Instant,
+    pub(crate) data_dir: PathBuf,
     /// The configured number of pool threads. The pools `naive` and `inline` ignore the number.
     pub(crate) threads: u32,
     /// Returns the store's id, by which a client recognizes the store at any address; `None` in tests.

@@ -95,8 +95,11 @@ catalogue! {
     SENT_BYTES = counter("kvs_network_sent_bytes_total", Bytes, &["listener"],
         "Bytes written to clients.", "How much do clients receive?");
     TLS_HANDSHAKES = counter("kvs_tls_handshakes_total", Count, &["result"],
-        "TLS handshakes, by result: ok or error. A client that does not use TLS counts as an error. A client that disconnects without sending anything is not counted.",
+        "TLS handshakes, by result: ok or error. A client that does not use TLS counts as an error, unless tls.allowPlain is set. A client that disconnects without sending anything is not counted.",
         "Do TLS handshakes succeed?");
+    TLS_PLAIN_CONNECTIONS = gauge("kvs_tls_plain_connections", Count, &[],
+        "Open connections without TLS that tls.allowPlain has admitted.",
+        "Have all clients moved to TLS?");
     TLS_CERTIFICATE_EXPIRY = gauge("kvs_tls_certificate_expiry_timestamp_seconds", Timestamp, &[],
         "Expiry of the certificate that expires first in the server's chain, in seconds since 1970; 0 without TLS.",
         "When must the certificate be renewed?");

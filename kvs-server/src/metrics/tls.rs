@@ -1,4 +1,4 @@
-//! Exports the metrics of TLS: the number of handshakes, and the validity period of the certificate.
+//! Exports the metrics of TLS: the numbers of handshakes and plain connections, and the validity of the certificate.
 
 use kvs_protocol::certificate::Validity;
 use prometheus::{IntCounter, IntGauge};
@@ -13,6 +13,16 @@ pub(crate) struct TlsMetrics {
     pub(crate) failed: IntCounter,
     expiry: IntGauge,
     start: IntGauge,
+    plain: IntGauge,
+}
+
+/// Counts a connection without TLS until it is dropped.
+pub(crate) struct PlainConnection(IntGauge);
+
+impl Drop for PlainConnection {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
 }
 
 impl TlsMetrics {
@@ -23,7 +33,13 @@ impl TlsMetrics {
             failed: handshakes.with_label_values(&["error"]),
             expiry: builder.gauge(&catalogue::TLS_CERTIFICATE_EXPIRY),
             start: builder.gauge(&catalogue::TLS_CERTIFICATE_START),
+            plain: builder.gauge(&catalogue::TLS_PLAIN_CONNECTIONS),
         }
+    }
+
+    pub(crate) fn count_plain(&self) -> PlainConnection {
+        self.plain.inc();
+        PlainConnection(self.plain.clone())
     }
 
     /// Records the validity period of the current certificate. An unknown period is recorded as 0.

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use kvs_commands::json::Shape;
 use kvs_commands::{Format, Label, Request};
+use kvs_protocol::compact::CompactRequest;
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{RequestId, WireError};
 
@@ -41,6 +42,7 @@ pub(crate) enum Task {
     Run(Request),
     /// Serves a request about the whole group.
     Maintain(Maintenance),
+    Compact(CompactRequest),
     Refuse(WireError),
 }
 

@@ -97,9 +97,10 @@ impl Reloader {
             let access = Arc::clone(&access);
             self.watch(token_file, Box::new(move |shared| reload_tokens(&path, &access, shared)));
         }
+        let allows_plain = settings.tls_allow_plain == Some(true);
         let Some(settings) = &settings.tls else { return Ok(ClientChecks { tls: None, access }) };
         let files = WatchedFiles::new(settings.paths());
-        let tls = Tls::load(settings.clone(), metrics.tls.clone())?;
+        let tls = Tls::load(settings.clone(), allows_plain, metrics.tls.clone())?;
         let reloaded = Arc::clone(&tls);
         self.watch(files, Box::new(move |_| reloaded.reload().map(|()| "certificates".to_owned())));
         Ok(ClientChecks { tls: Some(tls), access })

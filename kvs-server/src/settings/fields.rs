@@ -118,6 +118,7 @@ pub const FIELDS: &[Field] = &[
         "PEM file with the CA certificates for client certificates; reloaded when it changes",
     ),
     fixed("tls.clientCertificates", "MODE", "required", "whether clients need a certificate if tls.clientCa is set: optional or required"),
+    fixed("tls.allowPlain", "BOOL", "false", "true also serves clients without TLS, while they move to it"),
     fixed(
         "replication.members",
         "HOST:PORT,...",
@@ -343,6 +344,7 @@ mod tests {
                 key: Some("k".into()),
                 client_ca: Some("a".into()),
                 client_certificates: Some(Default::default()),
+                allow_plain: Some(false),
             }),
             replication: Some(ReplicationConfig {
                 members: Some(MemberList(vec!["127.0.0.1:1".into()])),

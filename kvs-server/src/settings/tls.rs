@@ -27,7 +27,7 @@ impl TlsSettings {
 
 /// Converts and checks the TLS settings. The error describes the mistake.
 pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, String> {
-    let TlsConfig { cert, key, client_ca, client_certificates } = config;
+    let TlsConfig { cert, key, client_ca, client_certificates, allow_plain } = config;
     let clients = match (client_ca, client_certificates) {
         (Some(ca), mode) => Some((ca, mode.unwrap_or_default())),
         (None, None) => None,
@@ -35,6 +35,14 @@ pub(super) fn tls_settings(config: TlsConfig) -> Result<Option<TlsSettings>, Str
             return Err("tls-client-certificates needs tls-client-ca: the CA that signs client certificates".into());
         }
     };
+    if allow_plain == Some(true) && matches!(clients, Some((_, ClientCertificates::Required))) {
+        return Err("tls-allow-plain would admit clients without a certificate; remove it, or set \
+                    tls-client-certificates to optional"
+            .into());
+    }
+    if allow_plain == Some(true) && cert.is_none() {
+        return Err("tls-allow-plain needs tls-cert and tls-key: without them, no client can use TLS".into());
+    }
     match (cert, key) {
         (Some(cert), Some(key)) => Ok(Some(TlsSettings { cert, key, clients })),
         (None, None) if clients.is_none() => Ok(None),

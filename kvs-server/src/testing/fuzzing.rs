@@ -59,6 +59,7 @@ impl Bench {
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
         let server_info = ServerInfo {
+            data_dir: Default::default(),
             metrics: Arc::clone(&metrics),
             started: Instant::now(),
             threads: 1,

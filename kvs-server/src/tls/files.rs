@@ -4,6 +4,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use kvs_protocol::certificate::{Validity, validity};
 use kvs_protocol::names::ClientCertificates;
@@ -22,7 +23,7 @@ use crate::settings::files::{file_error, read_file};
 ///
 /// # Errors
 /// [`ServerError::Configuration`].
-pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
+pub(super) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
     let TlsSettings { cert, key, clients } = settings;
     let chain = certificates("tls-cert", cert)?;
     let private = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&read_file("tls-key", key)?))
@@ -61,6 +62,20 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, O
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     Ok((Arc::new(config), validity))
+}
+
+/// Like [`load_files`], but also fails if a certificate has expired.
+pub(crate) fn load_unexpired(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
+    let (config, validity) = load_files(settings)?;
+    check_expiry(settings, validity).map(|()| (config, validity))
+}
+
+pub(super) fn check_expiry(settings: &TlsSettings, validity: Option<Validity>) -> Result<(), ServerError> {
+    let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
+    if validity.is_some_and(|validity| validity.not_after_s < now_s) {
+        return Err(file_error("tls-cert", &settings.cert, "holds a certificate that has expired; renew it"));
+    }
+    Ok(())
 }
 
 fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {

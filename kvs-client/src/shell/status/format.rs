@@ -18,7 +18,7 @@ pub(super) fn time(seconds: Option<f64>) -> String {
 }
 
 /// Formats a number of bytes with a suitable unit.
-pub(super) fn size(bytes: Option<f64>) -> String {
+pub(in crate::shell) fn size(bytes: Option<f64>) -> String {
     let Some(mut bytes) = bytes else { return "-".to_owned() };
     for unit in ["B", "kB", "MB", "GB"] {
         if bytes < 1000.0 {

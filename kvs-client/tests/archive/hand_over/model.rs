@@ -84,6 +84,8 @@ impl World {
                 let standby = Standby::start(&self.scene, "west", "pod --store west/orders");
                 standby.reaches(0);
                 try_http_get(standby.admin, "/status?room=no").unwrap();
+                try_http_get(standby.admin, "/other?room=yes").unwrap();
+                assert!(try_http_get(standby.admin, "/status").unwrap().1.contains(r#""lacksRoom":true"#));
                 self.both_forms_are_refused("west");
             }
             Attempt::Planned => self.hand_over(&self.planned()),

@@ -186,7 +186,7 @@ impl Owner<'_> {
             bootstrap,
             storage: Storage { size: size.to_owned(), ..store.spec.storage.clone() },
             auth: store.spec.auth.as_ref().map(auth),
-            tls: store.spec.tls.as_ref().map(|tls| Tls { mode: tls.mode, secret_name, issuer_ref: None }),
+            tls: store.spec.tls.as_ref().map(|tls| Tls { secret_name, issuer_ref: None, ..*tls }),
             desired_state: if number < plan.active { store.spec.desired_state } else { DesiredState::Hibernated },
             ready_when_hibernated: None,
             ..store.spec.clone()

@@ -109,7 +109,7 @@ impl Checks {
     }
 
     pub(super) fn tls(&mut self, store: &str, tls: Option<&Tls>) -> Option<ServerTls> {
-        let Tls { mode, secret_name, issuer_ref } = tls.filter(|tls| tls.mode != TlsMode::Disabled)?;
+        let Tls { mode, secret_name, issuer_ref, allow_plain: _ } = tls.filter(|tls| tls.mode != TlsMode::Disabled)?;
         let is_mutual = *mode == TlsMode::Mutual;
         match (secret_name.clone(), issuer_ref.clone()) {
             (Some(secret), None) => Some(ServerTls { secret, is_mutual, issuer: None }),

@@ -41,6 +41,8 @@ pub(super) fn build(store: String, spec: &KvsStoreSpec, has_token: bool, tls: Op
             key: tls_file(PRIVATE_KEY_KEY),
             client_ca: if tls.is_mutual { tls_file(CA_KEY) } else { None },
             client_certificates: None,
+            // Older servers refuse the setting, so it is never written as false.
+            allow_plain: spec.tls.as_ref().is_some_and(|tls| !tls.is_required()).then_some(true),
         }),
         store: Some(store),
         termination_log: Some(PathBuf::from(TERMINATION_LOG)),

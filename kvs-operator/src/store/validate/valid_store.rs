@@ -82,6 +82,11 @@ impl ValidStore {
         store
     }
 
+    /// Whether all clients must use TLS.
+    pub(crate) fn requires_tls(&self) -> bool {
+        self.spec.tls.as_ref().is_some_and(crate::crd::Tls::is_required)
+    }
+
     /// The metadata for an object of the store.
     #[must_use]
     pub fn metadata(&self, name: String) -> ObjectMeta {

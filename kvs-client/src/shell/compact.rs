@@ -1,0 +1,110 @@
+//! `compact`: compacts each member of each shard in turn, so that no file keeps a deleted value.
+//!
+//! Invariant: a member starts only while all members of its group respond, and no other one compacts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kvs_protocol::compact::{CompactRequest, CompactState, SECTION};
+use kvs_protocol::{Answer, ErrorCode, WireError};
+use serde_json::{Value, json};
+
+use super::status::format::size;
+use crate::connection::retry::Retry;
+use crate::connection::session::Session;
+use crate::connection::shards::Router;
+use crate::connection::stream::broken;
+use crate::error::Error;
+use crate::escape;
+use crate::output::{Output, print_info};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const ADVICE: &str = "run compact again";
+
+/// Runs the command, and prints one result for each member.
+pub(crate) async fn run(router: &mut Router, output: Output) -> Result<(), Error> {
+    let run = kvs_objects::archive::time::now();
+    for mut session in router.servers().await? {
+        for member in states(&mut session, &CompactRequest::default()).await?.into_keys() {
+            let name = escape::line(&member).to_string();
+            print_info(&format!("compacting {name}"));
+            let CompactState { error, reclaimed_bytes, set_aside, .. } = compact(&mut session, &member, run).await?;
+            if let Some(error) = error {
+                let error = escape::line(&error);
+                return Err(Error::Data(format!("the files of {name} may still have deleted values: {error}")));
+            }
+            let mut text = format!("{name}: reclaimed {}", size(Some(reclaimed_bytes as f64)));
+            for directory in set_aside.iter().map(|directory| escape::line(directory)) {
+                text += &format!("\n{name}: {directory} was set aside, and keeps its values until you delete it");
+            }
+            output
+                .report(&text, &json!({"member": member, "reclaimedBytes": reclaimed_bytes, "setAside": set_aside}))?;
+        }
+    }
+    Ok(())
+}
+
+/// Starts a member when its turn has come, and again if it restarts. Returns its final state.
+async fn compact(session: &mut Session, member: &str, run: u64) -> Result<CompactState, Error> {
+    let mut request = CompactRequest { start: None, run };
+    loop {
+        let mut states = states(session, &request).await?;
+        let is_idle = states.values().all(|state| !state.is_running);
+        let gone = || Error::Data(format!("{} has left the group; {ADVICE}", escape::line(member)));
+        let own = states.remove(member).ok_or_else(gone)?;
+        if own.run == Some(run) && !own.is_running {
+            return Ok(own);
+        }
+        request.start = is_idle.then(|| member.to_owned());
+        if !is_idle {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Repeats a request until all members have responded, or the time limit is over.
+async fn states(session: &mut Session, request: &CompactRequest) -> Result<BTreeMap<String, CompactState>, Error> {
+    let mut retry = Retry::new(session.timeout);
+    loop {
+        let answers = match ask(session, request).await {
+            Ok(answers) => answers,
+            Err(error) => {
+                session.pause_after(error, &mut retry).await?;
+                continue;
+            }
+        };
+        let Some((absent, _)) = answers.iter().find(|(_, state)| state.is_null()) else {
+            return serde_json::from_value(json!(answers)).map_err(|_| session.unexpected("compact"));
+        };
+        if !retry.pause().await {
+            return Err(Error::Data(format!(
+                "deleted values may remain, because the member {} does not respond or is too old; bring it back or \
+                 upgrade it, and {ADVICE}",
+                escape::line(absent)
+            )));
+        }
+    }
+}
+
+async fn ask(session: &mut Session, request: &CompactRequest) -> Result<BTreeMap<String, Value>, Error> {
+    let mut connection = session.take_connection().await?;
+    let (place, limit) = (connection.place.clone(), session.timeout);
+    let exchange = async {
+        connection.sender.send_compact(request).await?;
+        connection.receiver.receive().await
+    };
+    let Ok(response) = tokio::time::timeout(limit, exchange).await else {
+        return Err(Error::Timeout { place, limit, advice: ADVICE });
+    };
+    match response.map_err(|error| broken(place.clone(), &error, ADVICE))?.body {
+        Ok(Answer::Info(mut info)) => {
+            session.return_connection(connection);
+            info.sections.remove(SECTION).ok_or_else(|| session.unexpected("compact"))
+        }
+        Ok(_) => Err(session.unexpected("compact")),
+        Err(WireError { code: code @ ErrorCode::UnknownVerb, .. }) => {
+            Err(Error::Refused { place, error: WireError::new(code, "this server is too old for compact; upgrade it") })
+        }
+        Err(error) => Err(Error::Refused { place, error }),
+    }
+}
