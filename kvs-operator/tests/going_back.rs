@@ -13,6 +13,8 @@ use crate::support::store_with;
 
 const ARCHIVER: &str = "/apis/apps/v1/namespaces/shop/deployments/orders-archiver";
 const ARCHIVE: &str = "archive: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}}}}";
+const OF_0_6: &str = include_str!("released/archiver-0.6.0.yaml");
+const OF_0_7: &str = include_str!("released/archiver-0.7.0.yaml");
 
 struct World {
     server: Arc<ApiServer>,
@@ -111,6 +113,10 @@ async fn an_older_archiver_gets_the_files_of_the_keys_only_with_another_change()
     };
     assert!(has_files().await && has_files().await);
     world.server.edit(ARCHIVER, |archiver| {
+        archiver["spec"]["strategy"] = json!({"type": "Recreate"});
+        let pod = &mut archiver["spec"]["template"]["spec"];
+        pod["containers"][0].as_object_mut().unwrap().remove("readinessProbe");
+        pod.as_object_mut().unwrap().remove("tolerations");
         for list in ["/volumes", "/containers/0/volumeMounts", "/containers/0/env"] {
             archiver["spec"]["template"]["spec"].pointer_mut(list).unwrap().as_array_mut().unwrap().pop();
         }
@@ -121,9 +127,9 @@ async fn an_older_archiver_gets_the_files_of_the_keys_only_with_another_change()
     assert!(has_files().await);
 }
 
-/// A store with a `podTemplate`, and the archiver that operator 0.6.0 has built for it.
-fn released_archiver(available_replicas: u8) -> (World, Value) {
-    let released: Value = serde_yaml::from_str(include_str!("released/archiver-0.6.0.yaml")).unwrap();
+/// A store with a `podTemplate`, and the archiver that a released operator has built for it.
+fn released_archiver(fixture: &str, available_replicas: u8) -> (World, Value) {
+    let released: Value = serde_yaml::from_str(fixture).unwrap();
     let world = World::new(&released["spec"].to_string());
     let mut archiver = released["archiver"].clone();
     archiver["status"] = json!({"availableReplicas": available_replicas});
@@ -140,7 +146,7 @@ impl World {
 
 #[tokio::test]
 async fn a_released_archiver_that_works_restarts_only_when_the_user_changes_something() {
-    let (world, released) = released_archiver(1);
+    let (world, released) = released_archiver(OF_0_6, 1);
     for _ in 0..2 {
         assert_eq!(world.archiver_template().await, released);
     }
@@ -154,8 +160,39 @@ async fn a_released_archiver_that_works_restarts_only_when_the_user_changes_some
 
 #[tokio::test]
 async fn a_released_archiver_that_does_not_run_gets_the_settings_of_the_members() {
-    let (world, _) = released_archiver(0);
-    assert_eq!(world.archiver_template().await["spec"]["tolerations"][0]["key"], "dedicated");
+    let (world, _) = released_archiver(OF_0_6, 0);
+    assert_eq!(world.archiver_template().await["spec"]["tolerations"][2]["key"], "dedicated");
+}
+
+#[tokio::test]
+async fn the_probe_the_tolerations_and_the_strategy_arrive_with_the_next_change() {
+    let (world, released) = released_archiver(OF_0_7, 1);
+    let strategy = || world.server.get(ARCHIVER).unwrap()["spec"]["strategy"]["type"].take();
+    for _ in 0..2 {
+        assert_eq!((world.archiver_template().await, strategy()), (released.clone(), json!("Recreate")));
+    }
+    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("36h"));
+    let pod = world.archiver_template().await["spec"].take();
+    assert_eq!(pod["containers"][0]["readinessProbe"]["exec"]["command"], json!(["/kvs-client", "--version"]));
+    assert_eq!((&pod["tolerations"][1]["tolerationSeconds"], strategy()), (&json!(5), json!("RollingUpdate")));
+}
+
+#[tokio::test]
+async fn the_archiver_of_a_volume_waits_for_its_predecessor() {
+    let world = World::new("{archive: {target: {persistentVolumeClaim: {claimName: backups}}}}");
+    world.server.put("/api/v1/namespaces/shop/persistentvolumeclaims/backups", json!({"metadata": {"name": "backups"}}));
+    assert_eq!(world.archiver_template().await["spec"]["tolerations"], Value::Null);
+    assert_eq!(world.server.get(ARCHIVER).unwrap()["spec"]["strategy"], json!({"type": "Recreate"}));
+}
+
+#[tokio::test]
+async fn the_archiver_gets_tls_only_when_plain_clients_are_refused() {
+    let world = World::new(&format!("{{{ARCHIVE}}}"));
+    let plain = world.archiver_template().await;
+    world.server.edit(STORE, |it| it["spec"]["tls"] = json!({"mode": "Server", "secretName": "c", "allowPlain": true}));
+    assert_eq!(world.archiver_template().await, plain);
+    world.server.edit(STORE, |store| store["spec"]["tls"]["allowPlain"] = json!(false));
+    assert!(world.archiver_template().await.to_string().contains("--tls-ca"));
 }
 
 #[tokio::test]

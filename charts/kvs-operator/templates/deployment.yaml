@@ -20,6 +20,8 @@ spec:
     metadata:
       labels:
         {{- include "kvs-operator.labelsWith" (dict "labels" .Values.podLabels "root" $) | nindent 8 }}
+        # The NetworkPolicies of the stores admit this label to their admin ports.
+        kvs.aryavarth.io/operator: "true"
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

@@ -356,7 +356,11 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("warning: {reason}: {message}"));
     }
     let archiving = collected.store.condition(reasons::ARCHIVING).filter(|archiving| archiving.holds);
-    lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));
+    if let Some(archiving) = archiving {
+        lines.push(format!("archive: {}", archiving.message));
+        let drill = id.kubectl(&format!("kvs drill {} --until latest", id.name));
+        lines.push(format!("hint: only a drill proves that a restore works: {drill}"));
+    }
     lines.extend(hint(collected).map(|hint| format!("hint: {hint}")));
     lines.extend(standby::line(&collected.store));
     lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));

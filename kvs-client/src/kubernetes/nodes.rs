@@ -51,7 +51,8 @@ pub(super) async fn without_node(cluster: &Cluster, pod: &Value) -> Option<Strin
 
 fn repelling_taint<'a>(node: &'a Value, pod: &Value) -> Option<&'a Value> {
     let is_tolerated = |taint| items(&pod["spec"]["tolerations"]).any(|toleration| tolerates(toleration, taint));
-    items(&node["spec"]["taints"]).find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint))
+    let repels = |taint: &Value| taint["effect"] == "NoSchedule" || taint["effect"] == "NoExecute";
+    items(&node["spec"]["taints"]).find(|taint| repels(taint) && !is_tolerated(*taint))
 }
 
 /// Whether the node of a pod responds. Kubernetes marks a lost node as not ready only after about 40 s, but it passes a
@@ -88,4 +89,21 @@ fn condition<'a>(object: &'a Value, name: &str) -> &'a Value {
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn two_of_the_three_effects_repel_a_pod_without_a_toleration() {
+        let tolerant = json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}});
+        for (effect, repels) in [("NoSchedule", true), ("NoExecute", true), ("PreferNoSchedule", false)] {
+            let node = json!({"spec": {"taints": [{"key": "team", "effect": effect}]}});
+            assert_eq!(repelling_taint(&node, &json!({})).is_some(), repels, "{effect}");
+            assert_eq!(repelling_taint(&node, &tolerant), None);
+        }
+    }
 }

@@ -173,6 +173,9 @@ pub(super) fn spec(store: &StoreObject, bootstrap: Value, shards: Option<u32>) -
     // An empty list of clients would admit the whole namespace.
     spec["networkPolicy"] =
         json!({"clients": [{"podSelector": {"matchLabels": {"kvs.aryavarth.io/drill": "client"}}}]});
+    if store.spec.network_policy.monitoring.is_some() {
+        spec["networkPolicy"]["monitoring"] = json!([]);
+    }
     for field in ["service", "update"] {
         spec[field] = json!({});
     }

@@ -4,6 +4,7 @@
 
 mod condition;
 mod deployment;
+mod failover;
 
 use futures::future;
 use k8s_openapi::api::core::v1::Secret;

@@ -154,7 +154,8 @@ pub fn manifests(facts: Facts<'_>) -> Vec<Manifest> {
     }
 
     let optional = [
-        network_policy::build(store).map(|policy| Manifest::new(ManagedKind::NetworkPolicy, &policy)),
+        network_policy::build(store, evidence.operator_namespace.as_deref())
+            .map(|policy| Manifest::new(ManagedKind::NetworkPolicy, &policy)),
         addons::disruption_budget(store).map(|budget| Manifest::new(ManagedKind::PodDisruptionBudget, &budget)),
         addons::certificate(store, observed.kinds).map(|order| Manifest::new(ManagedKind::Certificate, &order)),
         addons::pod_monitor(store, observed.kinds).map(|monitor| Manifest::new(ManagedKind::PodMonitor, &monitor)),
@@ -187,5 +188,40 @@ fn config_map(store: &ValidStore, observed: &Observed) -> ConfigMap {
         metadata: store.metadata(names::config_map(&store.name)),
         data: Some(shards::config_files(store, &observed.pods).into_iter().chain(founded).collect()),
         ..ConfigMap::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::store::fixture;
+    use crate::store::observe::KnownKinds;
+    use crate::store::validate::{Settings, validate};
+
+    fn valid(spec: Value) -> ValidStore {
+        validate(&fixture::store(spec), &Settings { server_image: "kvs-server:1".into() }).unwrap()
+    }
+
+    #[test]
+    fn a_narrowed_admin_port_admits_the_operator() {
+        let sources = |policy| {
+            let built = network_policy::build(&valid(json!({"networkPolicy": policy})), Some("kvs-system"));
+            json!(built)["spec"]["ingress"][2]["from"].take()
+        };
+        let operator = json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kvs-system"}},
+                              "podSelector": {"matchLabels": {"kvs.aryavarth.io/operator": "true"}}});
+        assert_eq!(sources(json!({})), Value::Null);
+        assert_eq!(sources(json!({"monitoring": []})), json!([operator]));
+        assert_eq!(sources(json!({"monitoring": [{"podSelector": {}}]})), json!([{"podSelector": {}}, operator]));
+    }
+
+    #[test]
+    fn an_external_issuer_keeps_its_kind() {
+        let issuer = json!({"name": "ca", "externalKind": "AWSPCAClusterIssuer", "group": "awspca.cert-manager.io"});
+        let store = valid(json!({"tls": {"mode": "Server", "issuerRef": issuer}}));
+        let certificate = addons::certificate(&store, KnownKinds { certificates: true, pod_monitors: false }).unwrap();
+        assert_eq!(certificate["spec"]["issuerRef"]["kind"], "AWSPCAClusterIssuer");
     }
 }

@@ -35,7 +35,7 @@ impl<'a> ClientPod<'a> {
             "--output=json".to_owned(),
         ];
         flags.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
-        if let Some(tls) = &store.tls {
+        if let Some(tls) = store.tls.as_ref().filter(|_| store.requires_tls()) {
             flags.push(format!("--tls-ca={TLS_MOUNT}/{trusted}"));
             flags.push(format!("--tls-server-name={}", store.host()));
             if tls.is_mutual {
@@ -49,11 +49,13 @@ impl<'a> ClientPod<'a> {
     /// A pod with access to the store's Secrets and to the target. `container` is the name of its container.
     pub(crate) fn pod(&self, container: &str, command: Vec<String>, size: Size) -> JobPod<'a> {
         let Self { store, target, trusted } = *self;
-        let secrets = store.secret_volumes(&[trusted], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]);
+        // Without the certificate, the archiver keeps running while the members get TLS.
+        let for_client = ValidStore { tls: store.tls.clone().filter(|_| store.requires_tls()), ..store.clone() };
+        let secrets = for_client.secret_volumes(&[trusted], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]);
         let pod = JobPod::new(&store.spec, container, &store.image, command, size)
             .with_labels(names::labels(&store.name))
             .with_labels(names::backup_selector_labels(&store.name))
-            .with_volumes(secrets, store.secret_mounts())
+            .with_volumes(secrets, for_client.secret_mounts())
             .with_target(target, Access::WriteIfPossible);
         if target.object_storage.is_some() {
             return pod;

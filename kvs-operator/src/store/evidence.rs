@@ -29,8 +29,11 @@ pub(super) const ELECTION_DEADLINE: Duration = Duration::from_secs(10);
 pub(super) const CAUSE_DEADLINE: Duration = Duration::from_secs(20);
 /// A store without progress for this long is degraded even without a known cause.
 pub(super) const PROGRESS_DEADLINE: Duration = Duration::from_secs(180);
+/// Replaces `PROGRESS_DEADLINE` for `archive.restoreIfEmpty`, whose restore first waits 180 s.
+pub(super) const RESTORE_DEADLINE: Duration = Duration::from_secs(360);
 /// The times without progress at which a store is reconciled again. No watch reports a deadline or an event.
-const CHECKS: [Duration; 4] = [ELECTION_DEADLINE, CAUSE_DEADLINE, Duration::from_secs(60), PROGRESS_DEADLINE];
+const CHECKS: [Duration; 5] =
+    [ELECTION_DEADLINE, CAUSE_DEADLINE, Duration::from_secs(60), PROGRESS_DEADLINE, RESTORE_DEADLINE];
 
 /// The evidence about one store.
 #[derive(Debug, Clone, Default)]
@@ -51,6 +54,8 @@ pub struct Evidence {
     pub(super) unchanged_for: Duration,
     /// Set while a pod fails with the new template.
     pub(super) fallback: Option<Fallback>,
+    /// The namespace of the operator's pod.
+    pub(super) operator_namespace: Option<String>,
 }
 
 impl Evidence {
@@ -72,7 +77,8 @@ impl Evidence {
         observed: &Observed,
     ) -> Result<Self, Error> {
         let (views, opening) = observer.poller.views(store);
-        let mut evidence = Self { opening, ..Self::new(valid, observed, views) };
+        let operator_namespace = Some(observer.cluster.client.default_namespace().to_owned());
+        let mut evidence = Self { opening, operator_namespace, ..Self::new(valid, observed, views) };
 
         let set = observed.stateful_set.as_ref();
         let pods = observed.pods.iter();

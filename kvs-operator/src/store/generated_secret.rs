@@ -51,7 +51,12 @@ pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> R
     }
     let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
     let warnings = found.map(|secret| {
-        [deletion_warning(store, &secret.metadata), port_warning(store, &secret), keys_warning(store, &secret)]
+        [
+            deletion_warning(store, &secret.metadata),
+            port_warning(store, &secret),
+            scheme_warning(store, &secret),
+            keys_warning(store, &secret),
+        ]
     });
     store.warnings.extend(warnings.into_iter().flatten().flatten());
     Ok(())
@@ -89,6 +94,26 @@ fn port_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
         .then(|| format!("Secret {name} has another port than the Service; change its keys port and url to {port}"))
 }
 
+fn scheme(store: &ValidStore) -> &'static str {
+    if store.tls.is_some() { "rediss" } else { "redis" }
+}
+
+/// The command passes the token through a pipe, so that no list of processes shows it.
+fn scheme_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
+    let url = &secret.data.as_ref()?.get("url")?.0;
+    let found = ["redis", "rediss"].into_iter().find(|it| url.starts_with(format!("{it}:").as_bytes()))?;
+    let (name, wanted) = (names::token_secret(&store.name), scheme(store));
+    let kubectl = format!("kubectl --namespace {}", store.namespace);
+    let template = format!("stringData: {{url: \"{wanted}{{{{slice (base64decode .data.url) {}}}}}\"}}", found.len());
+    (found != wanted).then(|| {
+        format!(
+            "the url in Secret {name} begins with {found}://, which does not match spec.tls; when the store is Ready, \
+             run: {kubectl} get secret {name} -o 'go-template={template}' | {kubectl} patch secret {name} --patch-file \
+             /dev/stdin"
+        )
+    })
+}
+
 fn extra_keys(store: &ValidStore) -> impl Iterator<Item = &str> {
     store.spec.auth.iter().flat_map(|auth| auth.extra_token_keys.iter().flatten()).map(String::as_str)
 }
@@ -104,7 +129,7 @@ fn keys_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
 /// An extra key can't replace one of the usual four.
 fn token_entries(store: &ValidStore, token: String) -> Vec<(&str, String)> {
     let (host, port) = (store.host(), store.service_port());
-    let scheme = if store.tls.is_some() { "rediss" } else { "redis" };
+    let scheme = scheme(store);
     // With the user's name, a client can already send the token to a store that requires none yet.
     let url = format!("{scheme}://default:{token}@{host}:{port}");
     let usual = [("url", url), ("host", host), ("port", port.to_string()), (GENERATED_TOKEN_KEY, token.clone())];
@@ -139,6 +164,15 @@ mod tests {
         let secret = |data| serde_json::from_value::<Secret>(json!({"data": data})).unwrap();
         assert_eq!(keys_warning(&store, &secret(json!({"host": "", "redis-password": ""}))), None);
         assert!(keys_warning(&store, &secret(json!({"host": ""}))).unwrap().contains("/data/redis-password"));
+    }
+
+    #[test]
+    fn a_url_without_tls_is_reported_once_the_store_has_it() {
+        // The url is `redis://`.
+        let secret: Secret = serde_json::from_value(json!({"data": {"url": "cmVkaXM6Ly8="}})).unwrap();
+        assert_eq!(scheme_warning(&valid(json!({})), &secret), None);
+        let warning = scheme_warning(&valid(json!({"tls": {"mode": "Server", "secretName": "c"}})), &secret).unwrap();
+        assert!(warning.contains("rediss{{slice (base64decode .data.url) 5}}"), "{warning}");
     }
 
     #[test]

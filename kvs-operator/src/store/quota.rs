@@ -5,13 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, ResourceQuota, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, ResourceQuota, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
+use kvs_resources::pods::Size;
 use kvs_resources::quantity::Amount;
 
 use super::observe::Observed;
 use super::validate::ValidStore;
+use crate::crd::KvsStoreSpec;
+use crate::pod_layout::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
@@ -21,11 +24,19 @@ const ONE: u128 = 1_000_000_000;
 /// The amount of each resource in billionths, by its name in a quota.
 type Usage = BTreeMap<String, u128>;
 
-/// The first quota that is too small for the members that don't exist yet.
+/// The first quota that is too small for the archiver and the members that don't exist yet.
 pub(super) async fn check(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Option<Problem> {
-    let members = usize::try_from(store.spec.replicas).ok().filter(|members| *members > observed.pods.len())?;
+    let members = usize::try_from(store.spec.replicas).ok()?;
+    if members <= observed.pods.len() && store.spec.archive.is_none() {
+        return None;
+    }
     let quotas = cluster.objects::<ResourceQuota>(&store.namespace).list("").await.ok()?;
-    let needed = needed(members, &observed.pods, &observed.claims);
+    let mut needed = needed(members, &observed.pods, &observed.claims);
+    if let Some(first) = observed.pods.first().filter(|_| store.spec.archive.is_some()) {
+        for (name, amount) in of_pod(&archiver_like(first, &store.spec)) {
+            *needed.entry(name).or_default() += amount;
+        }
+    }
     quotas.iter().find_map(|quota| shortage(quota, &needed))
 }
 
@@ -37,23 +48,43 @@ fn needed(members: usize, pods: &[Pod], claims: &[PersistentVolumeClaim]) -> Usa
     times(pods.first().map(of_pod), pods.len()).chain(times(claims.first().map(of_claim), claims.len())).collect()
 }
 
+/// A pod with the resources of the archiver, and with the defaults and the overhead that a member has got.
+fn archiver_like(member: &Pod, spec: &KvsStoreSpec) -> Pod {
+    let own = Size::Burstable.resources(spec);
+    let mut pod = PodSpec { init_containers: None, ..member.spec.clone().unwrap_or_default() };
+    pod.containers.retain(|container| container.name == SERVER_CONTAINER);
+    for resources in pod.containers.iter_mut().map(|container| container.resources.get_or_insert_default()) {
+        resources.requests.clone_from(&own.requests);
+        resources.limits.get_or_insert_default().extend(own.limits.clone().unwrap_or_default());
+    }
+    Pod { spec: Some(pod), ..Pod::default() }
+}
+
 fn of_pod(pod: &Pod) -> Usage {
     let mut usage = Usage::from([("pods".to_owned(), ONE), ("count/pods".to_owned(), ONE)]);
     for resource in ["cpu", "memory", "ephemeral-storage"] {
-        let requested = total(pod, |it| it.requests.as_ref()?.get(resource));
+        let overhead = pod.spec.as_ref().and_then(|it| it.overhead.as_ref()?.get(resource)).map_or(0, billionths);
+        let requested = total(pod, |it| it.requests.as_ref()?.get(resource)) + overhead;
+        let limit = total(pod, |it| it.limits.as_ref()?.get(resource));
         usage.insert(resource.to_owned(), requested);
         usage.insert(format!("requests.{resource}"), requested);
-        usage.insert(format!("limits.{resource}"), total(pod, |it| it.limits.as_ref()?.get(resource)));
+        usage.insert(format!("limits.{resource}"), if limit > 0 { limit + overhead } else { 0 });
     }
     usage
 }
 
-/// The sum of the containers that keep running. The other members have no container that restores.
+/// The highest sum of the containers that run together. The other members have no container that restores.
 fn total(pod: &Pod, quantity: impl Fn(&ResourceRequirements) -> Option<&Quantity>) -> u128 {
     let Some(spec) = &pod.spec else { return 0 };
-    let is_sidecar = |container: &&Container| container.restart_policy.as_deref() == Some("Always");
-    let running = spec.containers.iter().chain(spec.init_containers.iter().flatten().filter(is_sidecar));
-    running.filter_map(|container| quantity(container.resources.as_ref()?)).map(billionths).sum()
+    let amount = |container: &Container| container.resources.as_ref().and_then(&quantity).map_or(0, billionths);
+    let (mut sidecars, mut highest) = (0, 0);
+    for container in spec.init_containers.iter().flatten().filter(|it| it.name != RESTORE_CONTAINER) {
+        highest = highest.max(sidecars + amount(container));
+        if container.restart_policy.as_deref() == Some("Always") {
+            sidecars += amount(container);
+        }
+    }
+    highest.max(sidecars + spec.containers.iter().map(amount).sum::<u128>())
 }
 
 fn of_claim(claim: &PersistentVolumeClaim) -> Usage {
@@ -78,8 +109,8 @@ fn shortage(quota: &ResourceQuota, needed: &Usage) -> Option<Problem> {
     };
     let (name, hard) = spec.hard.iter().flatten().find(is_exceeded)?;
     let message = format!(
-        "The standby can't take over, because ResourceQuota {} has no room for its other members: {name} is limited to \
-         {}, of which {} is used; raise the quota",
+        "The standby can't take over, because ResourceQuota {} has no room for its other members and its archiver: \
+         {name} is limited to {}, of which {} is used; raise the quota",
         quota.name_any(),
         hard.0,
         used(name).map_or("0", |used| &used.0)
@@ -96,6 +127,20 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn a_pod_costs_its_largest_phase_and_its_overhead() {
+        let container =
+            |name, cpu| json!({"name": name, "resources": {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}});
+        let mut sidecar = container("proxy", "1");
+        sidecar["restartPolicy"] = "Always".into();
+        let first = [sidecar, container("injected", "4"), container(RESTORE_CONTAINER, "9")];
+        let spec = json!({"initContainers": first, "containers": [container(SERVER_CONTAINER, "2")], "overhead": {"cpu": "1"}});
+        let member = from_value(json!({"spec": spec})).unwrap();
+        assert_eq!(of_pod(&member)["requests.cpu"], 6 * ONE);
+        let archiver = of_pod(&archiver_like(&member, &from_value(json!({})).unwrap()));
+        assert_eq!((archiver["requests.cpu"], archiver["limits.cpu"]), (ONE + ONE / 100, 3 * ONE));
+    }
 
     #[test]
     fn a_quota_must_have_room_for_two_more_members() {

@@ -44,7 +44,7 @@ pub(super) fn source(store: &KvsStore, observed: &Observed) -> Option<BootstrapS
 pub(super) fn waiting(store: &KvsStore, observed: &Observed) -> Option<Problem> {
     let is_pending = store.spec.restores_if_empty() && matches!(observed.source, BootstrapSource::Backup(_));
     let message = "the first member restores the archive, if that has data; after a recent upload, it first waits up to \
-                   90 s to see that no other store writes there";
+                   180 s to see that no other store writes there";
     is_pending.then(|| Problem::waits(WAITING_FOR_MEMBERS, message))
 }
 

@@ -181,10 +181,10 @@
   accept: true
 - title: an empty client
   spec: {networkPolicy: {clients: [{}]}}
-  reject: each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both
+  reject: each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both
 - title: a client with both pods and addresses
   spec: {networkPolicy: {clients: [{ipBlock: {cidr: 10.0.0.0/8}, podSelector: {}}]}}
-  reject: each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both
+  reject: each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both
 - {title: an unknown mode of the network policy, spec: {networkPolicy: {mode: Open}}, reject: mode, by: schema}
 - {title: a service with a port, spec: {service: {port: 4443, internalTrafficPolicy: Local}}, accept: true}
 - {title: a Service that preserves client addresses, spec: {service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}}, accept: true}

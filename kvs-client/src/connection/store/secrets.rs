@@ -53,6 +53,7 @@ pub(super) async fn read(cluster: &Cluster, store: &StoreObject, flags: &Securit
     let is_mutual = store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
     let mut secrets = Secrets::default();
     if let Some(name) = certificate
+        && store.spec.tls.as_ref().is_some_and(|tls| tls.is_required())
         && (flags.tls_ca.is_none() || (is_mutual && flags.tls_cert.is_none()))
     {
         let secret = get(cluster, &name).await?;

@@ -14,12 +14,13 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Resource, ResourceExt as _};
+use kvs_protocol::config::ADMIN_PORT;
 use kvs_resources::crd::KvsStore;
 use kvs_resources::names;
 use kvs_resources::pods::{JobPod, Size};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::advice::EDIT;
 use crate::cluster::{ClusterError, Permission, StoreName};
@@ -27,7 +28,7 @@ use crate::connection::api_server::{Cluster, GROUP, StoreObject};
 use crate::kubernetes::finding::Finding;
 use crate::kubernetes::job::{ADMISSION_ADVICE, CREATE_JOB};
 use crate::kubernetes::target::Target;
-use crate::kubernetes::{backups, in_place, nodes};
+use crate::kubernetes::{backups, in_place, nodes, scratch};
 
 /// The beginning of the names in dry runs.
 const TRIAL: &str = "kvs-trial-";
@@ -106,11 +107,16 @@ async fn try_job(cluster: &Cluster, job: &Job) -> Result<(), Failure> {
 /// Tries a scratch store, and a PVC and a pod of its size.
 async fn try_scratch_store(cluster: &Cluster, store: &StoreObject, image: &str) -> Result<(), Failure> {
     let metadata = ObjectMeta { generate_name: Some(TRIAL.to_owned()), ..store.user_metadata() };
-    let spec = serde_json::from_value(json!({})).unwrap_or_default();
+    let spec = serde_json::from_value(scratch::spec(store, Value::Null, None)).unwrap_or_default();
     let scratch = dry_run(cluster, CREATE_STORE, &KvsStore { metadata, spec, status: None }).await?;
     let member = JobPod::new(&store.spec, "kvs-server", image, vec!["/kvs-server".to_owned()], Size::Burstable);
     let mut pod = pod_of(member.with_labels(names::labels(store.name())).build());
     pod.metadata.owner_references = Some(vec![names::owner_reference(&scratch)]);
+    // A member has probes, which some policies demand.
+    let probe = |path| serde_json::from_value(json!({"httpGet": {"path": path, "port": ADMIN_PORT}})).ok();
+    for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+        (container.liveness_probe, container.readiness_probe) = (probe("/livez"), probe("/readyz"));
+    }
     dry_run(cluster, CREATE_POD, &pod).await?;
     dry_run(cluster, CREATE_CLAIM, &claim_of(store)).await.map(drop)
 }

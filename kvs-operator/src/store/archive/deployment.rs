@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use kvs_resources::pods::{Size, bucket};
 use serde_json::json;
 
+use super::failover;
 use crate::crd::Archive;
 use crate::diagnosis::explain;
 use crate::error::Error;
@@ -58,9 +59,10 @@ impl Archiver<'_> {
         }
         // The archiver starts when the group exists, and stops after the members, so that it gets their last writes.
         let runs = store.is_founded && (store.is_running() || self.has_pods);
-        let mut wanted = build(store, archive, self.observed, runs);
+        let basic = build(store, archive, self.observed, runs);
+        let mut wanted = failover::add_to(basic.clone(), &archive.target);
         if let Some(live) = live {
-            if let Some(former) = self.former(archive, &live, &wanted).await? {
+            if let Some(former) = self.former(archive, &live, basic).await? {
                 wanted = former;
             }
             if content(self.objects().apply(&name, &wanted, Mode::DryRun).await?) == content(live) {
@@ -71,29 +73,32 @@ impl Archiver<'_> {
         Ok(None)
     }
 
-    /// Returns `wanted` with the pod template of an older operator, if `live` works with that template and the spec
-    /// has not changed the archiver since.
+    /// Returns the Deployment of an older operator, if `live` works as that one and the spec has not changed the
+    /// archiver since. `basic` is the Deployment of 0.7.0.
     async fn former(
         &self,
         archive: &Archive,
         live: &Deployment,
-        wanted: &Deployment,
+        basic: Deployment,
     ) -> Result<Option<Deployment>, Error> {
         let hash = |deployment: &Deployment| deployment.annotations().get(names::TEMPLATE_HASH).cloned();
-        let is_same_spec = hash(live).is_none() || hash(live) == hash(wanted);
+        let is_same_spec = hash(live).is_none() || hash(live) == hash(&basic);
         let is_available = live.status.as_ref().is_some_and(|status| status.available_replicas > Some(0));
-        if !is_same_spec || !is_available || self.has_failed {
+        let is_current = pod_of(live).is_some_and(|pod| pod.containers.iter().all(|it| it.readiness_probe.is_some()));
+        if is_current || !is_same_spec || !is_available {
             return Ok(None);
         }
         let has_key_files = pod_of(live).is_some_and(bucket::has_keys_mounted);
-        let template = template(&self.store.without_inherited_settings(), archive, self.observed, has_key_files);
-        let mut former = wanted.clone();
-        former.spec.get_or_insert_default().template = template;
-        if former == *wanted {
-            return Ok(None);
+        let mut oldest = basic.clone();
+        oldest.spec.get_or_insert_default().template =
+            template(&self.store.without_inherited_settings(), archive, self.observed, has_key_files);
+        // The settings that 0.7.0 has added may end a failure.
+        for former in [basic].into_iter().chain((!self.has_failed).then_some(oldest)) {
+            if self.objects().apply(&live.name_any(), &former, Mode::DryRun).await?.spec == live.spec {
+                return Ok(Some(former));
+            }
         }
-        let applied = self.objects().apply(&live.name_any(), &former, Mode::DryRun).await?;
-        Ok((applied.spec == live.spec).then_some(former))
+        Ok(None)
     }
 
     /// Why the API server, the scheduler or the node does not run the pod; `None` if no cause is known.
@@ -124,6 +129,7 @@ fn pod_of(deployment: &Deployment) -> Option<&PodSpec> {
     deployment.spec.as_ref()?.template.spec.as_ref()
 }
 
+/// The Deployment without the settings of [`failover`], which its hash must not cover.
 fn build(store: &ValidStore, archive: &Archive, observed: &Observed, runs: bool) -> Deployment {
     let template = template(store, archive, observed, true);
     let own = (ARCHIVER.to_owned(), store.name.clone());

@@ -34,6 +34,7 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
 pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value> {
     let ServerTls { secret, is_mutual, issuer } = store.tls.as_ref().filter(|_| kinds.certificates)?;
     let issuer = issuer.as_ref()?;
+    let kind = issuer.external_kind.as_deref().unwrap_or(issuer.kind.as_str());
     let (name, namespace, peers) = (&store.name, &store.namespace, names::peers_service(&store.name));
     let listed =
         store.config.shards.as_ref().and_then(|shards| shards.groups.as_ref()).map_or(1, |groups| groups.0.len());
@@ -56,7 +57,7 @@ pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value
             "dnsNames": dns_names,
             "usages": usages,
             "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
-            "issuerRef": {"name": issuer.name, "kind": issuer.kind.as_str(), "group": issuer.group},
+            "issuerRef": {"name": issuer.name, "kind": kind, "group": issuer.group},
         },
     });
     if let Some(common) = &store.spec.common_metadata {

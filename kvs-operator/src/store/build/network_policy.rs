@@ -1,9 +1,8 @@
 //! Builds the NetworkPolicy, which restricts access to the ports of the members.
 //!
-//! Invariants: only members, also those of other shards, can reach the peer port. The admin port is open to every
-//! source, because Prometheus may run anywhere, and the port exposes no keys or values. Outgoing traffic is not
-//! restricted. No policy applies to connections through `kubectl port-forward` or `kvs-client --store`, because they
-//! come from the node itself.
+//! Invariants: only members, also those of other shards, can reach the peer port. The operator can always reach the
+//! admin port. Outgoing traffic is not restricted. No policy applies to connections through `kubectl port-forward` or
+//! `kvs-client --store`, because they come from the node itself.
 
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
@@ -17,8 +16,13 @@ use crate::names;
 use crate::store::shards;
 use crate::store::validate::ValidStore;
 
+/// The label that the chart gives the pods of the operator.
+const OPERATOR_LABEL: &str = "kvs.aryavarth.io/operator";
+/// The label that Kubernetes gives each namespace.
+const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
+
 /// Builds the NetworkPolicy; `None` if the spec disables it.
-pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
+pub(super) fn build(store: &ValidStore, operator_namespace: Option<&str>) -> Option<NetworkPolicy> {
     (store.spec.network_policy.mode == NetworkPolicyMode::Managed).then(|| NetworkPolicy {
         metadata: store.metadata(store.name.clone()),
         spec: Some(NetworkPolicySpec {
@@ -27,7 +31,7 @@ pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
             ingress: Some(vec![
                 rule(CLIENT_PORT, clients(store)),
                 rule(PEER_PORT, Some(members(store))),
-                rule(ADMIN_PORT, None),
+                rule(ADMIN_PORT, monitoring(store, operator_namespace)),
             ]),
             egress: None,
         }),
@@ -49,6 +53,18 @@ fn clients(store: &ValidStore) -> Option<Vec<NetworkPolicyPeer>> {
         return Some(listed.iter().map(peer).chain([backups]).collect());
     }
     (store.spec.service.service_type == ServiceType::ClusterIp).then(|| vec![pods(LabelSelector::default())])
+}
+
+/// The sources that can reach the admin port. By default these are all, because Prometheus may run anywhere.
+fn monitoring(store: &ValidStore, operator_namespace: Option<&str>) -> Option<Vec<NetworkPolicyPeer>> {
+    let with_label = |name: &str, value: &str| LabelSelector {
+        match_labels: Some([(name.to_owned(), value.to_owned())].into()),
+        match_expressions: None,
+    };
+    let namespaces = operator_namespace.map(|name| with_label(NAMESPACE_LABEL, name)).unwrap_or_default();
+    let operator =
+        NetworkPolicyPeer { namespace_selector: Some(namespaces), ..pods(with_label(OPERATOR_LABEL, "true")) };
+    Some(store.spec.network_policy.monitoring.as_ref()?.iter().map(peer).chain([operator]).collect())
 }
 
 /// A policy peer for the pods in the store's namespace that match `selector`.

@@ -7,6 +7,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -17,10 +19,11 @@ use kvs_resources::reasons;
 use crate::diagnosis::{has_started, is_ready, release_advice};
 use crate::names;
 use crate::problem::Problem;
-use crate::store::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE};
+use crate::store::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE, RESTORE_DEADLINE};
 use crate::store::group::pod_at;
 use crate::store::members_secret::restart_all;
 use crate::store::observe::Observed;
+use crate::store::restore::BootstrapSource;
 use crate::store::validate::ValidStore;
 
 /// A store that may have stopped making progress.
@@ -63,10 +66,16 @@ impl Stall<'_> {
             .or_else(|| pods().find_map(|pod| self.not_starting(pod)))
             .or_else(|| self.of_group());
         cause.or_else(|| {
-            let pending = pending.filter(|_| waited >= PROGRESS_DEADLINE)?;
-            let summary = format!("no progress for {} s: {pending}", PROGRESS_DEADLINE.as_secs());
+            let deadline = self.progress_deadline();
+            let pending = pending.filter(|_| waited >= deadline)?;
+            let summary = format!("no progress for {} s: {pending}", deadline.as_secs());
             Some(self.with_members(reasons::STALLED, summary, &format!("see {}", self.plugin("logs"))))
         })
+    }
+
+    fn progress_deadline(self) -> Duration {
+        let is_restoring = matches!(self.observed.source, BootstrapSource::Backup(_));
+        if is_restoring && self.store.spec.restores_if_empty() { RESTORE_DEADLINE } else { PROGRESS_DEADLINE }
     }
 
     fn refused_pod(self) -> Option<Problem> {

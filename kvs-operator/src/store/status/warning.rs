@@ -162,6 +162,12 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
                     spec.tls.mode: Disabled";
         warnings.push(("TokenInTheClear", text.to_owned()));
     }
+    if store.tls.is_some() && !store.requires_tls() {
+        let text = "spec.tls.allowPlain admits clients without TLS; remove it when kvs_tls_plain_connections counts only \
+                    the archiver";
+        warnings
+            .push((if store.token_secret.is_some() { "TokenInTheClear" } else { "SpecMaySurprise" }, text.to_owned()));
+    }
     let generates_token = store.spec.auth.as_ref().is_some_and(|auth| auth.generate_token == Some(true));
     if generates_token && standby_name(store, observed).is_some() {
         let text = "spec.auth.generateToken gives this standby another token than the running store has, so clients would \

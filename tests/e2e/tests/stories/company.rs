@@ -49,10 +49,11 @@ impl Company {
         namespace.kubectl(["taint", "nodes", "--all", &format!("{TAINT}-")]).succeed().await.map(drop)
     }
 
-    /// Gives a new namespace its quota, its policy and the keys of the bucket.
+    /// Gives a new namespace its quota, its policy, its certificate and the keys of the bucket.
     pub(super) async fn prepare(&self, namespace: &Namespace) -> TestResult {
         namespace.kubectl(["create", "quota", "team", &format!("--hard={QUOTA}")]).succeed().await?;
         demand_label(namespace).await?;
+        crate::access::certificate(namespace, "orders").await?;
         self.bucket.create_secret(namespace).await
     }
 

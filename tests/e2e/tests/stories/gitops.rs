@@ -153,6 +153,40 @@ pub(super) async fn unclear_archive(namespace: Namespace) -> TestResult {
     .await
 }
 
+/// A store with the same name on its volumes stands for a copy of the manifest in another cluster. It keeps waiting
+/// while the archive is silent, until its user creates it again.
+pub(super) async fn copy_waits(namespace: Namespace) -> TestResult {
+    let (server, original) = crate::going_back::archived(&namespace, json!({})).await?;
+    let staging = Namespace::unique(Rc::clone(&namespace.cluster), "staging").await?;
+    server.create_secret(&staging).await?;
+    let storage = json!({"size": "256Mi", "movedFromNamespace": namespace.name, "retentionPolicy": {"whenDeleted": "Delete"}});
+    let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": server.object_storage()}});
+    let (copy, spec) = (staging.store("orders"), json!({"archive": archive, "storage": storage}).to_string());
+    copy.apply(&spec).await?;
+    until("the copy has seen the archive grow", STEP_LIMIT, async || {
+        original.set("order/1", "kept").await?;
+        let degraded = condition(&copy.read().await?, "Degraded").to_string();
+        if degraded.contains("other-writer.json") { Ok(()) } else { Err(NotYet(degraded)) }
+    })
+    .await?;
+    plugin(&original, "hibernate", &["orders"]).succeed().await?;
+    staging.kubectl(["delete", "pod/orders-0"]).succeed().await?;
+    until("a new pod is refused by the mark alone", STEP_LIMIT, async || {
+        let log = staging.kubectl(["logs", "orders-0", "--container=kvs-restore"]).succeed().await?;
+        if log.contains("other-writer.json") && !log.contains("recent upload") { Ok(()) } else { Err(NotYet(log)) }
+    })
+    .await?;
+
+    staging.kubectl(["delete", "kvsstore/orders", "--cascade=foreground"]).limit(STEP_LIMIT).succeed().await?;
+    copy.apply(&spec).await?;
+    wait_for(&copy, "Ready").await?;
+    let ready_at = std::time::Instant::now();
+    wait_for(&copy, "Archiving").await?;
+    eprintln!("    archiving {} s after Ready", ready_at.elapsed().as_secs());
+    assert_eq!(copy.get("order/1").await?, "kept");
+    staging.delete().await
+}
+
 /// A store with shards starts empty on its first day, and returns with the keys of all shards.
 pub(super) async fn shards_return(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "https").await?;

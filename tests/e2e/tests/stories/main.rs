@@ -24,8 +24,10 @@ mod charts;
 mod commands;
 mod company;
 mod corruption;
+mod dead_node;
 mod doctor;
 mod durability;
+mod encryption;
 mod expansion;
 mod fitting_in;
 mod gitops;
@@ -154,6 +156,8 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
         Test::new("gitops_waits_for_an_unclear_archive", gitops::unclear_archive).with_limit(PAGE_LIMIT),
+        Test::new("gitops_keeps_a_copied_manifest_waiting", gitops::copy_waits).with_limit(PAGE_LIMIT),
+        Test::new("encryption_begins_without_a_failed_connection", encryption::begins_under_load).with_limit(PAGE_LIMIT),
         Test::new("gitops_brings_back_all_shards", gitops::shards_return).with_limit(PAGE_LIMIT),
         Test::new("a_standby_gets_the_store_and_gives_it_back", standby::there_and_back).with_limit(PAGE_LIMIT),
         Test::new("a_standby_replaces_a_lost_store", standby::region_is_lost).with_limit(PAGE_LIMIT),
@@ -202,6 +206,7 @@ fn node_tests() -> Vec<Test> {
         Test::new("going_back_survives_the_loss_of_a_node", going_back::node_is_away).with_limit(PAGE_LIMIT).long(),
         Test::new("new_volumes_lose_no_write", new_volumes::are_replaced_under_load).with_limit(2 * PAGE_LIMIT).long(),
         Test::new("gitops_brings_back_a_store_in_a_company", gitops::in_a_company).with_limit(2 * PAGE_LIMIT).long(),
+        Test::new("the_archive_survives_a_dead_node", dead_node::archive_resumes).with_limit(PAGE_LIMIT).long(),
         Test::new("a_deleted_pod_on_a_dead_node_stays_diagnosed", group_faults::node_dies).long(),
     ];
     if is_torture() {

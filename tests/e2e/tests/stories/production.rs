@@ -1,6 +1,6 @@
 //! Builds a store only from docs/production.md. That store then meets a flush and the loss of its namespace.
 //!
-//! Invariant: only the bucket, its keys and the manifest outlast the namespace.
+//! Invariant: only the bucket, its keys, the certificate and the manifest outlast the namespace.
 
 use std::rc::Rc;
 use std::time::Duration;
