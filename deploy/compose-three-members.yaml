@@ -2,6 +2,7 @@
 # The store survives the loss of any one:
 #
 #   openssl rand -hex 32 >deploy/members.secret
+#   chmod 644 deploy/members.secret && chmod 700 deploy    # the containers run as another user
 #   docker compose --file deploy/compose-three-members.yaml up --detach
 x-member: &member
   image: localhost/aryavarth/kvs-server:0.7.0

@@ -27,9 +27,16 @@ spec:
   auth:
     mode: Token
     generateToken: true
-  # The token travels unencrypted, inside the cluster only. With cert-manager: {mode: Server, issuerRef: {name: ISSUER}}.
+  # With cert-manager, replace secretName by issuerRef: {name: ISSUER}.
   tls:
-    mode: Disabled
+    mode: Server
+    secretName: orders-tls
+  # Only the operator and the namespace of your Prometheus reach the admin port.
+  networkPolicy:
+    monitoring:
+      - namespaceSelector:
+          matchLabels:
+            kubernetes.io/metadata.name: monitoring
   # Prometheus gets the depth of these queues.
   queues: ["queue:default"]
   # A popped job returns unless it reaches its worker. These are the keys of Sidekiq, and Celery's default queue.
