@@ -1,6 +1,6 @@
 //! Runs the documentation's example commands in a shell, in this order:
-//! * the first command of README.md;
-//! * the examples of docs/reference/builds.md;
+//! * the first command of README.md, and its examples;
+//! * the command of docs/install.md that stops that server;
 //! * the commands of docs/reference/server.md for a stopped server.
 //!
 //! The test differs from the documents in two ways. It uses another port, to avoid conflicts with other servers, and it
@@ -17,7 +17,7 @@ use support::console::{Example, examples};
 use support::{Server, free_address, poll};
 
 const README: &str = include_str!("../../README.md");
-const INSTALL: &str = include_str!("../../docs/reference/builds.md");
+const INSTALL: &str = include_str!("../../docs/install.md");
 const COMMANDS: &str = include_str!("../../docs/reference/server.md");
 /// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
@@ -39,13 +39,6 @@ fn shell(checkout: &Checkout, addr: &str, lines: &str) -> String {
     printed
 }
 
-/// Replaces each log ID (32 hexadecimal digits) with `name`, because the IDs differ between stores.
-fn without_names(text: &str) -> String {
-    let quoted: Vec<&str> = text.split('"').collect();
-    let is_name = |word: &str| word.len() == 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    quoted.into_iter().map(|word| if is_name(word) { "name" } else { word }).collect::<Vec<_>>().join("\"")
-}
-
 #[test]
 #[ignore = "needs jq"]
 fn the_documented_tour_and_maintenance_commands_work() {
@@ -54,18 +47,17 @@ fn the_documented_tour_and_maintenance_commands_work() {
     let first_command = README.split_once("```sh\n").unwrap().1.lines().next().unwrap();
     let printed = shell(&directory, &addr.to_string(), first_command);
     assert!(printed.contains("greeting is \"hello\""), "{printed}");
-    let examples = examples(INSTALL);
-    assert!(examples.len() > 8, "the tour has {} commands", examples.len());
+    let examples = examples(README);
+    assert!(examples.len() >= 4, "the tour has {} commands", examples.len());
     let typed = |Example { command, .. }: &Example| format!("echo; echo '{MARK}'\n{command}\n");
     let lines: String = examples.iter().map(typed).collect();
-    let lines = lines.replace("127.0.0.1/4000", &format!("127.0.0.1/{}", addr.port()));
     let printed = shell(&directory, &addr.to_string(), &lines);
     let mark = format!("\n{MARK}\n");
     let found: Vec<&str> = printed.split(&mark).skip(1).collect();
     assert_eq!(found.len(), examples.len(), "{printed}");
     for (Example { line, command, printed: wanted }, found) in examples.iter().zip(&found) {
         let wanted: String = wanted.iter().map(|line| format!("{line}\n")).collect();
-        assert_eq!(without_names(found), without_names(&wanted), "docs/reference/builds.md:{line}: {command}");
+        assert_eq!(*found, wanted, "README.md:{line}: {command}");
     }
 
     let stop = "kill $(cat kvs-server.pid)";
@@ -82,7 +74,7 @@ fn the_documented_tour_and_maintenance_commands_work() {
         let printed = shell(&directory, &addr.to_string(), &command);
         assert!(printed.ends_with("all well\n"), "docs/reference/server.md: {line}\n{printed}");
     }
-    other.run(["get", "k"]).assert_prints("v\n");
+    other.run(["get", "user/1"]).assert_prints("Alice\n");
 }
 
 #[test]

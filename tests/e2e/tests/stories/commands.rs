@@ -35,7 +35,10 @@ const CLEAN_UP: &str = "set +e
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
     exit 0";
 /// The section of docs/backup.md that needs an archive.
-pub(super) const GOING_BACK: &str = "I need to go back";
+pub(super) const GOING_BACK: &str = "Point-in-time recovery";
+/// The sections of docs/reference/backups.md that create an archive, and that restore from it.
+const ARCHIVE: &str = "Archive";
+const FROM_ARCHIVE: &str = "Restore into a new store";
 /// Creates and installs a parent chart.
 const PARENT: &str = "mkdir DIRECTORY/charts
     cp -R charts/kvs-operator charts/kvs-store DIRECTORY/charts/
@@ -116,7 +119,8 @@ async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) ->
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
 }
 
-/// Runs the commands of docs/reference/backups.md, with the endpoint and the keys of the test's S3 server.
+/// Runs the commands for backups in docs/backup.md and docs/reference/backups.md, with the endpoint and the keys of the
+/// test's S3 server.
 pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "http").await?;
     let orders = store_with_one_key(&namespace).await?;
@@ -128,7 +132,12 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let mut page = page.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}"));
     let restores = page.take_section("Start a store from a backup")?;
     let lost_cluster = page.take_section("Restore a lost cluster")?;
+    // `of_archives` runs the first two sections. The last one only names commands.
+    for title in [ARCHIVE, FROM_ARCHIVE, "Restores"] {
+        page.take_section(title)?;
+    }
 
+    terminal.follow(&Page::read("docs/backup.md")?.take_section("Make a backup")?).await?;
     terminal.follow(&page).await?;
     let path = terminal.run("kubectl get kvsbackup before-the-move --output jsonpath={.status.path}").await?;
     terminal.follow(&restores.with("orders/before-the-move-1a2b3c4d", &path)).await?;
@@ -144,14 +153,14 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Runs the commands of docs/archive.md, and then those with which docs/backup.md undoes a flush.
+/// Runs the commands for archives in docs/reference/backups.md, and then undoes a flush as in docs/backup.md.
 pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "http").await?;
     server.create_secret(&namespace).await?;
     let orders = namespace.store("orders");
-    let (terminal, mut page) = (Terminal::open(&orders).await?, Page::read("docs/archive.md")?);
-    let copies = page.take_section("Restore into a new store")?;
-    terminal.follow(&page.with("https://s3.example", &server.endpoint)).await?;
+    let (terminal, mut page) = (Terminal::open(&orders).await?, Page::read("docs/reference/backups.md")?);
+    let copies = page.take_section(FROM_ARCHIVE)?;
+    terminal.follow(&page.take_section(ARCHIVE)?.with("https://s3.example", &server.endpoint)).await?;
     terminal.run("kubectl wait --for=condition=Archiving kvsstore/orders --timeout=120s").await?;
     orders.set("order/1", "kept").await?;
     terminal.follow(&copies).await?;
@@ -179,7 +188,8 @@ pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
 pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
     let orders = store_with_one_key(&namespace).await?;
     let mut page = Page::read("docs/operator.md")?;
-    // Skip this section, because `incidents::pvc_deleted` tests it.
+    // Skip these sections, because `new_volumes` and `incidents::pvc_deleted` test them.
+    page.take_section("Replace the volumes")?;
     page.take_section(incidents::RESCUE)?;
     Terminal::open(&orders).await?.follow(&page).await?;
     wait_for_voters(&orders, 3).await?;

@@ -50,7 +50,7 @@ pub(super) async fn are_replaced_under_load(namespace: Namespace) -> TestResult 
 }
 
 async fn change_volumes(store: &Store) -> TestResult {
-    let page = Page::read("docs/move.md")?.take_section("Replace the volumes")?.with("20Gi", "256Mi");
+    let page = Page::read("docs/operator.md")?.take_section("Replace the volumes")?.with("20Gi", "256Mi");
     let [patch, replace_all, replace_one] = &page.block_commands()[..] else { panic!("{page:?}") };
     let (terminal, load) = (Terminal::open(store).await?, start_load(store).await?);
     make_mistakes(store).await?;

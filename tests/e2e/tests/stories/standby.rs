@@ -67,7 +67,7 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     east.set("order", "kept").await?;
     seal_without_standby(east).await?;
     hand_over(east, &["--to=failed"]).succeed().await?;
-    sites.run("Cancel a hand-over").await?;
+    sites.run("Cancel a switchover").await?;
 
     let revoked = r#"{"stringData": {"AWS_ACCESS_KEY_ID": "revoked"}}"#;
     west.namespace.kubectl(["patch", "secret/s3-keys", "--patch", revoked]).succeed().await?;
@@ -95,7 +95,7 @@ pub(super) async fn region_is_lost(namespace: Namespace) -> TestResult {
     returns_sealed(east).await?;
     west.set("order", "new").await?;
     plugin(east, "backup", &["orders"]).args(sites.bucket.flags()).limit(READY_LIMIT).succeed().await?;
-    let refusal = sites.run("Cancel a hand-over").await.expect_err("west serves").to_string();
+    let refusal = sites.run("Cancel a switchover").await.expect_err("west serves").to_string();
     assert!(refusal.contains("so both would accept writes"), "{refusal}");
     wait_until_sealed(east).await?;
     west.namespace.delete().await
