@@ -127,7 +127,10 @@ pub(super) async fn some_keys_return(namespace: Namespace) -> TestResult {
     ] {
         redis(line).await?;
     }
-    let mut commands = Page::read("docs/backup.md")?.take_section(GOING_BACK)?.block_commands();
+    let end_ms = terminal.run("date +%s%3N").await?;
+    redis("SET cart:3 coffee").await?;
+    let page = Page::read("docs/backup.md")?.take_section(GOING_BACK)?;
+    let mut commands = page.with("14:02:09.950", end_ms.trim()).block_commands();
     commands.retain(|line| line.contains(" 14:"));
     let of_prefix = terminal.run(&commands.remove(0).replace("14:00", "5m")).await?;
     assert!(of_prefix.contains("  before  ") && of_prefix.contains("  removed  cart:2\n"), "{of_prefix}");
@@ -164,7 +167,8 @@ pub(super) async fn some_keys_return(namespace: Namespace) -> TestResult {
     let (carts, ..) = tokio::try_join!(run(0), run(1), run(2))?;
     eprintln!("{carts}");
     assert!(carts.contains("not restored: 1 key of the selection"), "{carts}");
-    assert!(carts.contains("1 to create, 2 to replace") && lines.len() == 3);
+    assert!(carts.contains("1 to create, 1 to replace") && lines.len() == 3);
+    assert_eq!(store.get("cart:3").await?, "coffee");
     assert_eq!([store.get("cart:1").await?, store.get("cart:2").await?], ["tea"; 2]);
     assert!(redis("LLEN restored:queue:mail").await?.contains('2'));
     assert!(redis("HGET restored:bull:mail:1 name").await?.contains("send"));
