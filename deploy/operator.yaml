@@ -255,6 +255,8 @@ spec:
         app.kubernetes.io/name: kvs-operator
         app.kubernetes.io/part-of: aryavarth-kvs
         app.kubernetes.io/version: 0.7.0
+        # The NetworkPolicies of the stores admit this label to their admin ports.
+        kvs.aryavarth.io/operator: "true"
     spec:
       serviceAccountName: kvs-operator
       automountServiceAccountToken: true

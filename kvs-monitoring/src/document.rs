@@ -12,7 +12,7 @@ use crate::metrics::PROCESS;
 const TILES: &str = "
 ## The first row of the overview
 
-![The first two rows of the overview](pictures/health.svg)
+![The tiles of the overview](pictures/health.svg)
 
 With several stores selected, each tile shows the worst store, and the counts are sums. The tiles ignore the variable `pod`.
 
@@ -35,11 +35,11 @@ With several stores selected, each tile shows the worst store, and the counts ar
 
 ## Queues
 
-The row Queues of the overview has the depth of the [queues that you name](reference/queues.md). The picture lacks it.
+The Queues row of the overview has the depth of the [queues that you name](reference/queues.md). The picture lacks it.
 
 ## Stores with shards
 
-The row Shards of the overview has the slots, keys, requests and CPU time of each [shard](reference/shards.md), and the progress of moves. The
+The Shards row of the overview has the slots, keys, requests and CPU time of each [shard](reference/shards.md), and the progress of moves. The
 picture lacks it, because its store has no shards. For the store `orders`, this row includes `orders-s1` and the other shards. In all other
 rows, each shard is a store of its own. Outside of Kubernetes, give the servers of shard N the label `kvsstore` with the value `NAME-sN`, and
 those of shard 0 `NAME`. The alerts need these labels, too.
@@ -72,7 +72,7 @@ pub fn dashboards() -> String {
     let mut text = String::from(
         "# Dashboards\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
          Watch stores and the operator in Grafana. Import the files in deploy/dashboards, or [let the \
-         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. The pictures show a store \
+         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. Our own program has drawn the pictures from the same queries, some with version 0.3.0. They show a store \
          of three members on one machine, with the shipped\nprograms, under 500 requests/s. The operator in them runs against a simulated \
          API server that\ndiscards writes, so it writes more often than in a cluster.\n",
     );

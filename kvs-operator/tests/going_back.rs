@@ -180,7 +180,9 @@ async fn the_probe_the_tolerations_and_the_strategy_arrive_with_the_next_change(
 #[tokio::test]
 async fn the_archiver_of_a_volume_waits_for_its_predecessor() {
     let world = World::new("{archive: {target: {persistentVolumeClaim: {claimName: backups}}}}");
-    world.server.put("/api/v1/namespaces/shop/persistentvolumeclaims/backups", json!({"metadata": {"name": "backups"}}));
+    world
+        .server
+        .put("/api/v1/namespaces/shop/persistentvolumeclaims/backups", json!({"metadata": {"name": "backups"}}));
     assert_eq!(world.archiver_template().await["spec"]["tolerations"], Value::Null);
     assert_eq!(world.server.get(ARCHIVER).unwrap()["spec"]["strategy"], json!({"type": "Recreate"}));
 }

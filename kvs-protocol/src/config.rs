@@ -138,7 +138,7 @@ pub struct TlsConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_certificates: Option<ClientCertificates>,
     /// Whether the port also serves clients without TLS; default false.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub allow_plain: Option<bool>,
 }
 

@@ -823,7 +823,7 @@ spec:
                       Sources that can connect to the client port. If empty: all pods in the same namespace, or everyone for a Service
                       of type NodePort or LoadBalancer.
                     items:
-                      description: Pods, namespaces or IP addresses that can connect to the client port.
+                      description: Pods, namespaces or IP addresses that can connect to a port.
                       properties:
                         ipBlock:
                           description: A range of IP addresses.
@@ -916,7 +916,7 @@ spec:
                           type: object
                       type: object
                       x-kubernetes-validations:
-                      - message: each of networkPolicy.clients needs either ipBlock, or podSelector, namespaceSelector or both
+                      - message: each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both
                         rule: has(self.ipBlock) != (has(self.podSelector) || has(self.namespaceSelector))
                     maxItems: 32
                     type: array
@@ -927,6 +927,106 @@ spec:
                     - Managed
                     - Disabled
                     type: string
+                  monitoring:
+                    description: 'Sources that can connect to the admin port, besides the operator. If empty: only the operator. If unset: everyone.'
+                    items:
+                      description: Pods, namespaces or IP addresses that can connect to a port.
+                      properties:
+                        ipBlock:
+                          description: A range of IP addresses.
+                          properties:
+                            cidr:
+                              description: The range in CIDR notation, for example 192.168.1.0/24.
+                              maxLength: 64
+                              minLength: 1
+                              type: string
+                            except:
+                              description: Ranges inside cidr to exclude.
+                              items:
+                                maxLength: 64
+                                minLength: 1
+                                type: string
+                              maxItems: 16
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: Selects namespaces. {} selects all.
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 32
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 32
+                              type: object
+                          type: object
+                        podSelector:
+                          description: Selects pods, in the same namespace unless namespaceSelector is set. {} selects all.
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 32
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 32
+                              type: object
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both
+                        rule: has(self.ipBlock) != (has(self.podSelector) || has(self.namespaceSelector))
+                    maxItems: 32
+                    type: array
                 type: object
               notifyKeyspaceEvents:
                 description: |-
@@ -1390,9 +1490,19 @@ spec:
                 - maxProperties: 0
                 description: 'TLS for client connections. Unset: plain TCP, with a warning if clients send a token.'
                 properties:
+                  allowPlain:
+                    description: |-
+                      With mode Server, also serve clients without TLS, so that a running store gets TLS without an outage.
+                      Remove it when all clients use TLS. Default: false.
+                    type: boolean
                   issuerRef:
                     description: The cert-manager issuer of the certificate. The certificate is stored in the Secret NAME-tls.
                     properties:
+                      externalKind:
+                        description: Kind of an external issuer, for example AWSPCAClusterIssuer. It replaces kind, and needs group.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
                       group:
                         default: cert-manager.io
                         description: API group of the issuer.
@@ -1401,7 +1511,7 @@ spec:
                         type: string
                       kind:
                         default: Issuer
-                        description: 'Kind of the issuer: Issuer or ClusterIssuer.'
+                        description: 'Kind of the issuer: Issuer or ClusterIssuer. For other kinds, see externalKind.'
                         enum:
                         - Issuer
                         - ClusterIssuer
@@ -1433,6 +1543,8 @@ spec:
                 x-kubernetes-validations:
                 - message: tls needs exactly one of secretName (a Secret with tls.crt and tls.key) and issuerRef (of cert-manager) while tls.mode is not Disabled
                   rule: '!has(self.mode) || self.mode == ''Disabled'' || has(self.secretName) != has(self.issuerRef)'
+                - message: tls.allowPlain would admit clients without a certificate; use tls.mode Server until all clients use TLS
+                  rule: '!has(self.allowPlain) || !self.allowPlain || !has(self.mode) || self.mode != ''Mutual'''
               update:
                 default:
                   rollout: Active

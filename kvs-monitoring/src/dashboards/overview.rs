@@ -203,7 +203,10 @@ const CLIENTS: &[Panel] = &[
     lines(
         "Connections",
         Count,
-        &[("sum by (namespace, pod) (kvs_connections{S,listener=\"client\"})", "{{namespace}}/{{pod}}"), ("sum(kvs_tls_plain_connections{S})", "admitted without TLS")],
+        &[
+            ("sum by (namespace, pod) (kvs_connections{S,listener=\"client\"})", "{{namespace}}/{{pod}}"),
+            ("sum(kvs_tls_plain_connections{S})", "admitted without TLS"),
+        ],
         "How many clients are connected?",
     ),
     lines(

@@ -1,8 +1,10 @@
-# A spec, and the archiver that operator 0.6.0 has built for it.
+# A spec, and its archiver in the form of operator 0.7.0.
 archiver:
   apiVersion: apps/v1
   kind: Deployment
   metadata:
+    annotations:
+      kvs.aryavarth.io/template-hash: 2a9a1f897fc99735
     labels:
       app.kubernetes.io/component: backup
       app.kubernetes.io/instance: orders
@@ -66,6 +68,8 @@ archiver:
                 key: AWS_SESSION_TOKEN
                 name: keys
                 optional: true
+          - name: HTTPS_PROXY
+            value: http://proxy.example:3128
           - name: KVS_BUCKET_KEYS_DIR
             value: /etc/kvs-bucket-keys
           image: localhost/aryavarth/kvs-server:0.1.0
@@ -103,6 +107,9 @@ archiver:
           runAsUser: 65532
           seccompProfile:
             type: RuntimeDefault
+        tolerations:
+        - key: dedicated
+          operator: Exists
         volumes:
         - name: auth
           secret:
