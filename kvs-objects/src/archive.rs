@@ -29,6 +29,8 @@ pub mod changes;
 #[doc(hidden)]
 pub mod hints;
 mod history;
+#[doc(hidden)]
+pub mod later;
 mod layout;
 mod log;
 mod point;

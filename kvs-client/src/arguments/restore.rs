@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser};
-use kvs_objects::archive::Until;
+use kvs_objects::archive::{Until, time};
 use kvs_objects::selection::{Pattern, Selection};
 
 use crate::error::Error;
@@ -19,6 +19,9 @@ pub(crate) struct KeyFlags {
     /// Restore the keys with this prefix; can be repeated. --db NUMBER alone restores all keys of a database
     #[arg(long, value_name = "PREFIX", env = "KVS_RESTORE_PREFIX", value_parser = prefix())]
     prefix: Vec<OsString>,
+    /// Restore only those of the keys that changed between --until and this time, as during a bad deploy
+    #[arg(long, value_name = "TIME", env = "KVS_RESTORE_CHANGED_UNTIL", value_parser = time::parse, requires = "until")]
+    pub(crate) changed_until: Option<u64>,
     /// Put this prefix before each restored key, so that it lies beside the present one
     #[arg(long = "as", value_name = "PREFIX", env = "KVS_RESTORE_AS", value_parser = prefix())]
     pub(crate) new_prefix: Option<OsString>,
@@ -35,7 +38,11 @@ fn prefix() -> impl TypedValueParser<Value = OsString> {
 impl KeyFlags {
     /// Whether any of these flags is given.
     pub(crate) const fn is_used(&self) -> bool {
-        !self.key.is_empty() || !self.prefix.is_empty() || self.new_prefix.is_some() || self.replace
+        !self.key.is_empty()
+            || !self.prefix.is_empty()
+            || self.new_prefix.is_some()
+            || self.replace
+            || self.changed_until.is_some()
     }
 
     /// The keys to restore. Only the flag `--db` selects a whole database; `KVS_DB` and a URL don't.

@@ -16,6 +16,9 @@ use crate::error::Error;
 use crate::output::{Output, print_info};
 use crate::recovery::history;
 
+/// The command of the Job, up to the archive.
+pub(super) const COMMAND: [&str; 4] = ["/kvs-server", "history", "--json", "--from"];
+
 /// Prints the history, oldest first.
 pub(super) async fn run(
     cluster: &Cluster,
@@ -35,6 +38,6 @@ pub(super) async fn run(
     }
     words.push(format!("--own-store={}", backups::name_on_volumes(store, id)));
     let reader = Reader { cluster, store, image: flags.image.as_deref(), limit: Duration::from_secs(flags.wait) };
-    let lines = reader.run(&["/kvs-server", "history", "--json", "--from"], &target, &words).await?;
-    history::print(&lines, &flags.query, output)
+    let lines = reader.run(&COMMAND, &target, &words).await?;
+    history::print(&lines, &flags.query, (&id.plugin("restore"), connection.db.unwrap_or(0)), output)
 }

@@ -13,6 +13,7 @@ use kvs_resources::pods::Size;
 use serde_json::{Value, json};
 
 use super::backups::{Reader, default_image};
+use super::history;
 use super::job::{self, Job};
 use super::progress::allowance;
 use super::scratch::{self, Scratch};
@@ -34,6 +35,8 @@ use crate::transfer::import::OldKeys;
 
 /// A scratch store outlives `--wait` and the allowance for its size by at most this time.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3_600);
+/// This many changed keys fit into the 10 MiB of a container's log.
+const MAX_CHANGED_KEYS: usize = 250_000;
 
 /// Prints the plan and, if the user agrees, carries it out.
 pub(super) async fn run(
@@ -55,7 +58,8 @@ pub(super) async fn run(
     shards::require_whole(store, id)?;
     let image = default_image(cluster, store).await?;
     let request = Request { database: Some(selection.database), ..Request::of_restore(flags)? };
-    let data = Data::find(&Reader { cluster, store, image: Some(&image), limit }, id, &request).await?;
+    let reader = Reader { cluster, store, image: Some(&image), limit };
+    let data = Data::find(&reader, id, &request).await?;
     let flush = data.point.as_ref().and_then(|point| point.flush);
     if let Some(other) = flush.and_then(|flush| flush.database).filter(|it| *it != selection.database) {
         let cause = format!("the last flush is of database {other}, and the image {image} is too old to pass it over");
@@ -77,12 +81,13 @@ pub(super) async fn run(
         declined_code: NOT_CONFIRMED,
         output,
     };
+    restore.check_times(data.point.as_ref())?;
     let size = spec["storage"]["size"].to_string().replace('"', "");
     let volumes = if data.shards == 1 { "a volume".to_owned() } else { format!("{} volumes", data.shards) };
     let needs = format!("the store {} with {volumes} of {size}, until the keys are read", scratch.name());
     restore.begin(&data.description, &needs, data.flush_lines()).await?;
 
-    let (old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
+    let (mut old, signals) = (OldKeys::new(&std::env::temp_dir())?, DeferredSignals::begin());
     let life = limit + allowance(data.listed.bytes) + EXPORT_LIMIT;
     let owner = Job::create(cluster, &owner(store, scratch.name(), &image, life)).await?;
     let mut security = Security::default();
@@ -106,7 +111,9 @@ pub(super) async fn run(
              flushed up to 10 s earlier, these keys are from before that flush",
         );
     }
-    restore.finish(&old, &report).await
+    let history = async |words: Vec<String>| reader.run(&history::COMMAND, &data.target, &words).await;
+    let undone = restore.find_undone(&mut old, data.point.as_ref(), MAX_CHANGED_KEYS, history).await?;
+    restore.finish(&old, &report, undone).await
 }
 
 fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags, selection: &Selection) -> Value {

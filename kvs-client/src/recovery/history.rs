@@ -1,8 +1,11 @@
 //! `history`: lists the changes of a key or a prefix. `kvs-server history` reads the archive, here as a child process,
 //! and for `kubectl kvs history` in a Job.
 
-use kvs_objects::archive::changes::Line;
+use std::path::Path;
+
+use kvs_objects::archive::changes::{Event, Line};
 use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::shell::quoted;
 use kvs_protocol::backup_record::to_hex;
 use serde_json::json;
 
@@ -23,13 +26,20 @@ pub(crate) async fn run(
     has_db_flag: bool,
     output: Output,
 ) -> Result<(), Error> {
+    let mut words = server_flags(&flags.query, database, has_db_flag)?;
+    words.extend(flags.values.then(|| "--values".to_owned()));
+    let restore = format!("kvs-client restore --from {}", quoted(flags.from.as_os_str().as_encoded_bytes()));
+    print(&read(&flags.from, &words).await?, &flags.query, (&restore, database), output)
+}
+
+/// Runs `kvs-server history` with these flags, and returns its output.
+pub(super) async fn read(archive: &Path, flags: &[String]) -> Result<String, Error> {
     let mut command = server_program::command();
-    command.args(["history", "--json", "--from"]).arg(&flags.from).kill_on_drop(true);
-    command.args(server_flags(&flags.query, database, has_db_flag)?).args(flags.values.then_some("--values"));
+    command.args(["history", "--json", "--from"]).arg(archive).args(flags).kill_on_drop(true);
     let read = async { command.output().await.map_err(|error| cannot_run(&error)) };
     let result = DeferredSignals::begin().interruptible(read).await?;
     if result.status.success() {
-        return print(&String::from_utf8_lossy(&result.stdout), &flags.query, output);
+        return Ok(String::from_utf8_lossy(&result.stdout).into_owned());
     }
     let said = String::from_utf8_lossy(&result.stderr);
     let cause = match said.lines().last() {
@@ -61,21 +71,42 @@ pub(crate) fn server_flags(query: &HistoryQuery, database: u8, has_db_flag: bool
     Ok(flags)
 }
 
-/// Prints the lines of `kvs-server history --json`, with the times in the user's zone.
-pub(crate) fn print(lines: &str, query: &HistoryQuery, output: Output) -> Result<(), Error> {
+/// Prints the lines of `kvs-server history --json`, with the times in the user's zone. `restore` has the start of
+/// the command that undoes a line, and the database.
+pub(crate) fn print(lines: &str, query: &HistoryQuery, restore: (&str, u8), output: Output) -> Result<(), Error> {
     let zone = Zone::local();
-    let mut has_changes = false;
+    let (mut has_changes, mut commands) = (false, Vec::new());
     for text in lines.lines() {
         match serde_json::from_str::<Line>(text) {
             Ok(line) => {
+                commands.extend(undo_command(&line, query, restore, &zone));
                 has_changes |= line.event.is_change();
                 output.report(&escape::line(&line.text(&zone)), &json!(line))?;
             }
             Err(_) => print_info(text),
         }
     }
+    if !commands.is_empty() && output != Output::Json {
+        print_info(
+            "to restore only the keys that changed during one line, run its command with the flags that reach your store:",
+        );
+        commands.iter().for_each(|command| print_info(command));
+    }
     if has_changes && query.key.is_some() && output != Output::Json {
         print_info("these times are right only for this key; to restore several keys, take the time from --prefix");
     }
     Ok(())
+}
+
+/// The command that undoes the writes or the removals of one line about a prefix.
+fn undo_command(line: &Line, query: &HistoryQuery, (restore, database): (&str, u8), zone: &Zone) -> Option<String> {
+    let Event::Keys(burst) = &line.event else { return None };
+    let mut command = format!("{restore} --db {database}");
+    let prefix = query.prefix.as_ref().filter(|prefix| !prefix.is_empty());
+    command.extend(prefix.map(|prefix| format!(" --prefix={}", quoted(prefix.as_encoded_bytes()))));
+    command.extend(query.from_store.as_ref().map(|store| format!(" --from-store {}", quoted(store.as_bytes()))));
+    let [before, last] = [line.at_ms.saturating_sub(1), burst.until_ms].map(|at| zone.exact(at));
+    matches!(burst.change.as_str(), "written" | "removed").then(|| {
+        format!("{} {}: {command} --until {before} --changed-until {last} --replace", burst.count, burst.change)
+    })
 }

@@ -4,6 +4,7 @@
 mod plan;
 mod report;
 mod scratch;
+mod undone;
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -31,6 +32,8 @@ use scratch::Scratch;
 
 /// The archiver uploads new changes within this time.
 pub(crate) const CHANGES_WAIT: Duration = Duration::from_secs(15);
+/// This many changed keys take about 600 MB of memory.
+const MAX_CHANGED_KEYS: usize = 10_000_000;
 
 /// Runs `kvs-client restore`.
 pub(crate) async fn run(
@@ -44,7 +47,7 @@ pub(crate) async fn run(
     let (target, zone) = (Location::parse(&flags.from)?, Zone::local());
     let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
     let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
-    let mut flushes = Vec::new();
+    let (mut flushes, mut resolved) = (Vec::new(), None);
     let (description, size) = match flags.until {
         None if Resolved::find(&target, Until::Latest, None, wanted, &zone).is_ok() => {
             let advice = "name a time with --until; `kvs-client history` lists the changes of a key";
@@ -53,7 +56,8 @@ pub(crate) async fn run(
         None => (format!("the backup {target}"), "a copy of the backup".to_owned()),
         Some(until) => {
             wait_for_archive(&mut restore, until).await?;
-            let point = Resolved::find(&target, until, Some(selection.database), wanted, &zone)?;
+            let point = &*resolved.insert(Resolved::find(&target, until, Some(selection.database), wanted, &zone)?);
+            restore.check_times(Some(point))?;
             if restore.archive().await.is_none() {
                 print_info("the store reports no archive, so this one may belong to another store; check the address");
             } else if group_of(&mut restore.session).await.is_ok_and(|group| !point.groups.contains(&group)) {
@@ -71,9 +75,11 @@ pub(crate) async fn run(
     };
     let parent = flags.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
     restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display()), flushes).await?;
-    let old = OldKeys::new(&parent)?;
+    let mut old = OldKeys::new(&parent)?;
     let report = Scratch::create(&parent)?.export(&source, selection, &old).await?;
-    restore.finish(&old, &report).await
+    let history = async |words: Vec<String>| super::history::read(&flags.from, &words).await;
+    let undone = restore.find_undone(&mut old, resolved.as_ref(), MAX_CHANGED_KEYS, history).await?;
+    restore.finish(&old, &report, undone).await
 }
 
 /// Gives the store's archiver the time to upload the mistake, which may be seconds old.

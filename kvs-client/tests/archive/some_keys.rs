@@ -215,6 +215,10 @@ fn a_key_stays_whole_through_interruptions_an_eviction_and_a_second_user() {
         assert!(is_restored || !status.success() && client.run("GET big") == bulk("present"), "{signal:?}: {status}");
         assert_eq!(client.run("DBSIZE"), Reply::Number(1), "{signal:?}");
         assert!(scene.leftovers() == 0 || signal == Some(Signal::KILL), "{signal:?}");
+        // Waits for the server of a killed restore.
+        for directory in fs::read_dir(scene.path("scratch")).unwrap() {
+            fs::File::open(directory.unwrap().path()).unwrap().lock().unwrap();
+        }
     }
     assert_eq!([start(), start()].map(|mut restore| restore.0.wait().unwrap().code()), [Some(0); 2]);
     assert_eq!(["HLEN big", "DBSIZE"].map(|line| client.run(line)), [FIELDS, 1].map(Reply::Number));

@@ -17,6 +17,7 @@ use kvs_objects::archive::Catalogue;
 use kvs_objects::archive::bursts::Bursts;
 use kvs_objects::archive::changes::{Digest, Event, Line, State};
 use kvs_objects::archive::hints::Hints;
+use kvs_objects::archive::later::{LaterWrites, Query};
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::walk::{Visit, Walk};
 use kvs_objects::origin::Wanted;
@@ -87,6 +88,10 @@ pub(crate) struct History {
     #[arg(long, value_name = "NAMESPACE/NAME")]
     from_store: Option<String>,
 
+    /// Count the writes of each selected key instead, for the plan of a restore
+    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Query>(text))]
+    later_writes: Option<Query>,
+
     /// The store that asks. The Job of `kubectl kvs` sets it
     #[arg(long, hide = true)]
     own_store: Option<String>,
@@ -104,14 +109,13 @@ impl History {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let report =
             |error: &ServerError| self.termination_log.iter().for_each(|path| error.write_termination_log(path));
-        let zone = Zone::local();
-        let lines = self.read().inspect_err(report)?;
-        let mut lines = lines.into_iter().map(|line| if self.json { to_json(&line) } else { line.text(&zone) });
+        let mut lines = self.read().inspect_err(report)?.into_iter();
         lines.try_for_each(|line| writeln!(out, "{line}")).and_then(|()| out.flush()).map_err(stdout_error)?;
         Ok(Verdict::Sound)
     }
 
-    fn read(&self) -> Result<Vec<Line>, ServerError> {
+    /// Returns the lines to print.
+    fn read(&self) -> Result<Vec<String>, ServerError> {
         let target = &locate(&self.from)?;
         let pattern = self.pattern()?;
         let times = time::range(self.since, self.until).map_err(ServerError::Configuration)?;
@@ -134,6 +138,12 @@ impl History {
                 .map_err(unreadable)
         };
         let stored = stored_key(self.db, &pattern.start).into_owned();
+        if let Some(query) = &self.later_writes {
+            let mut writes = LaterWrites::default();
+            let visit = &mut |_, key: &[u8], line| writes.add(query, split(key).1, line);
+            walk(KeyFilter::with_prefix(stored), None, &|database| database == self.db, visit)?;
+            return Ok(vec![to_json(&writes)]);
+        }
         let mut lines = if pattern.is_prefix {
             let mut bursts = Bursts::default();
             let visit = &mut |shard, key: &[u8], line| bursts.add(shard, split(key).1, line);
@@ -155,7 +165,8 @@ impl History {
             let hint = outside_of_archive(&lines, &times).map_or_else(|| hints.text(), str::to_owned);
             lines.insert(0, Line { at_ms: *times.start(), event: Event::None { hint } });
         }
-        Ok(lines)
+        let zone = Zone::local();
+        Ok(lines.iter().map(|line| if self.json { to_json(line) } else { line.text(&zone) }).collect())
     }
 
     fn pattern(&self) -> Result<Pattern, ServerError> {

@@ -38,6 +38,14 @@ pub(crate) struct KeyRestore<'a> {
     pub(crate) output: Output,
 }
 
+/// What the plan says about later writes.
+#[derive(Default)]
+pub(crate) struct Undone {
+    pub(super) lines: Vec<String>,
+    /// `None` if they were not counted.
+    pub(super) writes: Option<u64>,
+}
+
 impl KeyRestore<'_> {
     /// Prints the first lines of the plan. Fails if the store refuses this client, before the slow part begins.
     pub(crate) async fn begin(&mut self, source: &str, scratch: &str, flushes: Vec<String>) -> Result<(), Error> {
@@ -58,7 +66,7 @@ impl KeyRestore<'_> {
     }
 
     /// Prints the rest of the plan and, if the user agrees, carries it out.
-    pub(crate) async fn finish(mut self, old: &OldKeys, report: &Report) -> Result<(), Error> {
+    pub(crate) async fn finish(mut self, old: &OldKeys, report: &Report, undone: Undone) -> Result<(), Error> {
         let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
         let survey = old.survey(&mut self.session, self.selection, prefix).await?;
         if let Some(line) = report.expiry_line() {
@@ -67,8 +75,11 @@ impl KeyRestore<'_> {
         self.check(&survey, report)?;
         let can_undo = self.archive().await.is_some_and(|archive| archive.fault(time::now()).is_none());
         let has_shards = shards::status(&mut self.session).await?.is_some();
-        self.print(&self.lines(&survey, can_undo, has_shards))?;
+        self.print(&[self.lines(&survey, can_undo, has_shards), undone.lines].concat())?;
         let mut object = json!({"keys": survey.keys, "existing": survey.existing, "done": false});
+        if let Some(writes) = undone.writes {
+            object["undoneWrites"] = writes.into();
+        }
         if !self.is_confirmed && !self.output.confirms("Restore these keys?", &object)? {
             return Err(Error::Reported(self.declined_code));
         }
@@ -98,7 +109,7 @@ impl KeyRestore<'_> {
 
     /// Refuses a restore that would not give the user what the flags ask for.
     fn check(&self, survey: &Survey, report: &Report) -> Result<(), Error> {
-        let cause = match survey.unmatched.first() {
+        let cause = match survey.unmatched.first().filter(|_| self.flags.changed_until.is_none()) {
             Some(pattern) if pattern.start.contains(&b'*') => {
                 format!("the old data lacks {}; `*` is not a wildcard, so use --prefix without it", describe(pattern))
             }

@@ -32,7 +32,7 @@ const PROGRESS_CHECK: Duration = Duration::from_secs(1);
 
 pub(super) struct Scratch {
     directory: TempDir,
-    _lock: File,
+    lock: File,
     /// Dropped last, so that a signal waits for the deletion.
     signals: DeferredSignals,
 }
@@ -59,7 +59,7 @@ impl Scratch {
         let lock = File::open(directory.path()).map_err(failed)?;
         // On a file system without locks, no directory counts as abandoned.
         let _ = lock.try_lock();
-        Ok(Self { directory, _lock: lock, signals })
+        Ok(Self { directory, lock, signals })
     }
 
     /// Appends the selected keys of all shards to `old`. `source` has the flags of `kvs-server restore`.
@@ -101,6 +101,9 @@ impl Scratch {
 
     async fn run(&self, command: &mut Command) -> Result<(), Error> {
         let errors = self.path(ERRORS);
+        // The server shares the lock. If it outlives this process, the next restore must not delete its directory, because
+        // it would create the directory again, without the file by which a later restore recognizes it.
+        command.stdin(self.lock.try_clone().map_err(Error::Runtime)?);
         let child = command.stderr(File::create(&errors).map_err(|error| cannot_write(&errors, &error))?).spawn();
         let mut child = child.map_err(|error| cannot_run(&error))?;
         let status = self.signals.interruptible(wait_with_progress(&mut child, &errors)).await;

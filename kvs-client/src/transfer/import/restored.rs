@@ -4,12 +4,15 @@
 //! the staging key is removed. Two restores never share a staging key.
 
 use std::fs::File;
-use std::io::Seek as _;
+use std::io::{BufRead as _, BufReader, Seek as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kvs_objects::selection::{Pattern, Selection};
 use kvs_protocol::shards::slot_of;
 use kvs_protocol::{Action, Expected, Update, Verb};
+use serde::Deserialize;
 
 use super::file::FileSource;
 use super::queue::{self, Batch};
@@ -34,6 +37,22 @@ type Described = (Vec<u8>, &'static str, usize);
 /// Keys in the format of an export.
 pub(crate) struct OldKeys(File);
 
+/// The fields of a line that name its key.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Name {
+    key: Option<String>,
+    key64: Option<String>,
+    /// Whether the line continues the collection of the line before it.
+    continued: bool,
+}
+
+impl Name {
+    fn into_key(self) -> Option<Vec<u8>> {
+        self.key.map(String::into_bytes).or_else(|| BASE64_STANDARD.decode(self.key64?).ok())
+    }
+}
+
 /// What an import of old keys would do.
 #[derive(Default)]
 pub(crate) struct Survey {
@@ -56,6 +75,29 @@ impl OldKeys {
     /// A handle that appends lines.
     pub(crate) fn file(&self) -> Result<File, Error> {
         self.0.try_clone().map_err(Error::Runtime)
+    }
+
+    /// Passes each key once to `is_kept`, and drops the others. The kept lines move to the front of the file.
+    pub(crate) fn retain(&mut self, mut is_kept: impl FnMut(&[u8]) -> bool) -> Result<(), Error> {
+        let mut rewrite = || {
+            self.0.rewind()?;
+            let (mut reader, mut line) = (BufReader::new(&self.0), Vec::new());
+            let (mut read_bytes, mut kept_bytes, mut keeps) = (0, 0, true);
+            while let bytes @ 1.. = reader.read_until(b'\n', &mut line)? as u64 {
+                let name: Name = serde_json::from_slice(&line)?;
+                if !name.continued {
+                    keeps = name.into_key().is_none_or(|key| is_kept(&key));
+                }
+                if keeps && kept_bytes < read_bytes {
+                    self.0.write_all_at(&line, kept_bytes)?;
+                }
+                read_bytes += bytes;
+                kept_bytes += if keeps { bytes } else { 0 };
+                line.clear();
+            }
+            self.0.set_len(kept_bytes)
+        };
+        rewrite().map_err(|error| cannot_write(NAME, &error))
     }
 
     fn source(&self) -> Result<FileSource, Error> {

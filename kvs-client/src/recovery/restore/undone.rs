@@ -1,0 +1,163 @@
+//! Finds the writes that a restore of some keys would undo, and selects the keys of `--changed-until`.
+//!
+//! Invariant: `--changed-until` fails unless the archive has all changes between its two times. A count that is
+//! impossible or incomplete says so, and never prevents a restore.
+
+use kvs_objects::archive::changes::counted;
+use kvs_objects::archive::later::{LaterWrites, Query};
+use kvs_objects::archive::time::{self, Zone};
+use kvs_protocol::backup_record::to_hex;
+use serde_json::json;
+
+use super::CHANGES_WAIT;
+use super::plan::{KeyRestore, Undone};
+use crate::connection::retry::Retry;
+use crate::connection::shards;
+use crate::error::Error;
+use crate::recovery::archive::entries_after;
+use crate::recovery::backup::archived::Resolved;
+use crate::transfer::import::OldKeys;
+
+impl KeyRestore<'_> {
+    /// Refuses two times in the wrong order, before the slow part begins.
+    pub(crate) fn check_times(&self, point: Option<&Resolved>) -> Result<(), Error> {
+        if self.flags.changed_until.zip(point).is_some_and(|(end, point)| end < first_change_ms(point)) {
+            let advice = "give --until the time before the mistake, and --changed-until its end";
+            return Err(Error::Usage(format!("--changed-until is not after --until; {advice}")));
+        }
+        Ok(())
+    }
+
+    /// Counts the later writes of the `old` keys, and drops the keys that `--changed-until` does not select. `history`
+    /// runs `kvs-server history` with some flags, and can return `max_keys` keys.
+    pub(crate) async fn find_undone(
+        &mut self,
+        old: &mut OldKeys,
+        point: Option<&Resolved>,
+        max_keys: usize,
+        history: impl AsyncFnOnce(Vec<String>) -> Result<String, Error>,
+    ) -> Result<Undone, Error> {
+        let changed_until_ms = self.flags.changed_until;
+        if !self.overwrites() && changed_until_ms.is_none() {
+            return Ok(Undone::default());
+        }
+        let Some(point) = point else { return Ok(not_counted("a backup has no record of them")) };
+        let is_current = self.wait_for_last_writes().await;
+        let query = Query { selection: self.selection.clone(), changed_until_ms, max_keys };
+        let mut later = match history(flags(&query, point)).await.and_then(|text| parse(&text)) {
+            Err(error) if changed_until_ms.is_none() && !matches!(error, Error::Reported(_)) => {
+                return Ok(not_counted(&error.to_string()));
+            }
+            later => later?,
+        };
+        later.incomplete_from_ms = later.incomplete_from_ms.or(later.end_ms.filter(|_| !is_current));
+        changed_until_ms.map_or(Ok(()), |end_ms| check_selection(&later, end_ms, max_keys))?;
+        self.select_and_count(old, later)
+    }
+
+    fn overwrites(&self) -> bool {
+        self.flags.replace && self.flags.new_prefix.is_none()
+    }
+
+    /// Waits until the archive has all writes so far. Returns whether it has.
+    async fn wait_for_last_writes(&mut self) -> bool {
+        let (asked_ms, mut retry) = (time::now(), Retry::new(CHANGES_WAIT));
+        let has_shards = !matches!(shards::status(&mut self.session).await, Ok(None));
+        while let Some(archive) = self.archive().await.filter(|archive| archive.fault(asked_ms).is_none()) {
+            // The archive of an idle store advances only once a minute.
+            if archive.range_ms.is_some_and(|(_, end)| end >= asked_ms)
+                || !has_shards && entries_after(&mut self.session, archive.index).await.is_ok_and(|it| !it.has_changes)
+            {
+                return true;
+            }
+            if !retry.pause().await {
+                break;
+            }
+        }
+        false
+    }
+
+    fn select_and_count(&self, old: &mut OldKeys, mut later: LaterWrites) -> Result<Undone, Error> {
+        let (zone, changed, end_ms) = (Zone::local(), later.keys(), self.flags.changed_until);
+        let (mut keys, mut writes) = (0, 0);
+        old.retain(|key| {
+            let found = later.take(key);
+            keys += u64::from(found > Some(0));
+            writes += found.unwrap_or(0);
+            found.is_some() || end_ms.is_none()
+        })?;
+        let mut lines = Vec::new();
+        if let Some(end) = end_ms.map(|end_ms| zone.exact(end_ms)) {
+            let mut line = format!("{} changed until {end}", counted(changed, "selected key"));
+            line.extend(
+                (later.keys() > 0)
+                    .then(|| format!("; {} of them are new or expired, and stay as they are", later.keys())),
+            );
+            if later.keys() == changed {
+                return Err(Error::Condition(format!("nothing was restored: {line}; `history` lists the changes")));
+            }
+            lines.push(format!("only: {line}"));
+        }
+        if !self.overwrites() {
+            return Ok(Undone { lines, writes: None });
+        }
+        let is_exact = later.incomplete_from_ms.is_none() && !later.has_too_many_keys;
+        let count = format!(
+            "{}{} of {}",
+            if is_exact { "" } else { "at least " },
+            counted(writes, "write"),
+            counted(keys, "key")
+        );
+        lines.push(match end_ms {
+            Some(_) => format!("later writes: also undoes {count} after --changed-until"),
+            None if keys > 1 => format!(
+                "later writes: undoes {count}; --changed-until TIME spares the keys that changed only after that time"
+            ),
+            None => format!("later writes: undoes {count}"),
+        });
+        Ok(Undone { lines, writes: Some(writes) })
+    }
+}
+
+/// A point before a flush has the time of the flush.
+fn first_change_ms(point: &Resolved) -> u64 {
+    point.at_ms + u64::from(point.flush.is_none())
+}
+
+fn not_counted(cause: &str) -> Undone {
+    let line = format!("later writes: undoes all those of the replaced keys; they can't be counted: {cause}");
+    Undone { lines: vec![line], writes: None }
+}
+
+fn flags(query: &Query, point: &Resolved) -> Vec<String> {
+    let prefix = if let [only] = query.selection.prefixes()[..] { only } else { b"" };
+    let mut flags = vec![
+        "--hex".to_owned(),
+        format!("--prefix={}", to_hex(prefix)),
+        format!("--db={}", query.selection.database),
+        format!("--since={}", Zone::local().exact(first_change_ms(point))),
+        format!("--later-writes={}", json!(query)),
+    ];
+    flags.extend(point.store.as_ref().map(|store| format!("--from-store={store}")));
+    flags
+}
+
+/// The log of a Job may have other lines too.
+fn parse(output: &str) -> Result<LaterWrites, Error> {
+    let found = output.lines().find_map(|line| serde_json::from_str(line).ok());
+    found.ok_or_else(|| Error::Data("the list of the changed keys arrived incomplete; name a longer prefix".to_owned()))
+}
+
+fn check_selection(later: &LaterWrites, end_ms: u64, max_keys: usize) -> Result<(), Error> {
+    let cause = match later.incomplete_from_ms.filter(|at_ms| *at_ms < end_ms) {
+        Some(at_ms) => format!(
+            "the archive may lack changes after {}; check the archiver, or give --changed-until that time",
+            Zone::local().exact(at_ms)
+        ),
+        None if later.has_too_many_keys => {
+            format!("over {max_keys} keys have changed; restore longer prefixes in turn")
+        }
+        None => return Ok(()),
+    };
+    Err(Error::Data(format!("nothing was restored: {cause}")))
+}
