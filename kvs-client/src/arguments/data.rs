@@ -115,8 +115,8 @@ Examples:
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         prefix: OsString,
     },
-    /// Print the largest keys, with their sizes, types and numbers of elements
-    #[command(after_help = "Examples:\n  kvs-client largest\n  kvs-client largest bull: --limit 5")]
+    /// Print the largest keys, with their sizes, types and numbers of elements; or the largest prefixes
+    #[command(after_help = "Examples:\n  kvs-client largest --by-prefix\n  kvs-client largest bull: --limit 5")]
     Largest {
         /// The prefix of the keys; by default all keys
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
@@ -124,6 +124,13 @@ Examples:
         /// The number of keys to print
         #[arg(long, value_name = "NUMBER", default_value_t = 20, env = "KVS_LARGEST_LIMIT")]
         limit: usize,
+        /// Sum up the keys of all databases by their prefixes, with the share that has no TTL
+        #[arg(long, env = "KVS_LARGEST_BY_PREFIX", value_parser = clap::builder::BoolishValueParser::new())]
+        by_prefix: bool,
+        /// With --by-prefix, measure at most this many keys of each database and shard, and estimate the rest
+        #[arg(long, value_name = "KEYS", default_value_t = 50_000, env = "KVS_LARGEST_SAMPLE",
+              value_parser = clap::value_parser!(u64).range(1..))]
+        sample: u64,
     },
     /// Run any command of Redis, such as HGETALL; at the prompt, type the command alone
     #[command(

@@ -2,6 +2,7 @@
 
 mod change;
 mod largest;
+mod prefixes;
 mod redis;
 
 use std::ffi::OsString;
@@ -52,7 +53,10 @@ pub(crate) async fn run(
             let count = Scan::new(session.database, prefix.into_vec(), false).count(session).await?;
             output.report(&count.to_string(), &json!({ "count": count }))
         }
-        DataCommand::Largest { prefix, limit } => largest::run(session, prefix.into_vec(), limit, output).await,
+        DataCommand::Largest { prefix, limit, by_prefix: true, sample } => {
+            prefixes::run(session, &prefix.into_vec(), limit, sample, output).await
+        }
+        DataCommand::Largest { prefix, limit, .. } => largest::run(session, prefix.into_vec(), limit, output).await,
         DataCommand::Redis { words } => {
             redis::run(session, &words.into_iter().map(OsString::into_vec).collect::<Vec<_>>(), output).await
         }

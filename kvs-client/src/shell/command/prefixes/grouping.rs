@@ -1,0 +1,112 @@
+//! Groups keys by the words at their start, so that `celery-task-meta-<id>` and `bull:mail:<id>` each become one line.
+//!
+//! Invariant: each key counts in exactly one group.
+
+/// The bytes that end a word.
+const SEPARATORS: &[u8] = b":-_./|";
+/// A word needs this share of all bytes for a group of its own.
+const MIN_SHARE: f64 = 0.005;
+/// A word with a digit is probably an id, unless it has this share of the bytes with the same start.
+const MIN_SHARE_OF_ID: f64 = 0.25;
+
+/// One key, or a group of keys. The key of a sample stands for several.
+#[derive(Default)]
+pub(super) struct Sum {
+    pub(super) database: u8,
+    pub(super) prefix: Vec<u8>,
+    /// Whether other groups have further keys with this prefix.
+    pub(super) is_rest: bool,
+    pub(super) keys: f64,
+    pub(super) bytes: f64,
+    /// The bytes of the keys without a TTL.
+    pub(super) lasting_bytes: f64,
+}
+
+impl Sum {
+    pub(super) fn of_key(database: u8, key: Vec<u8>, bytes: usize, has_ttl: bool) -> Self {
+        let bytes = bytes as f64;
+        Self {
+            database,
+            prefix: key,
+            is_rest: false,
+            keys: 1.0,
+            bytes,
+            lasting_bytes: if has_ttl { 0.0 } else { bytes },
+        }
+    }
+
+    pub(super) fn scale(&mut self, factor: f64) {
+        self.keys *= factor;
+        self.bytes *= factor;
+        self.lasting_bytes *= factor;
+    }
+
+    /// The word at an offset, with its separator.
+    fn word_at(&self, offset: usize) -> &[u8] {
+        self.prefix[offset..].split_inclusive(|byte| SEPARATORS.contains(byte)).next().unwrap_or_default()
+    }
+}
+
+/// The groups of some keys, the largest first.
+pub(super) fn group(mut keys: Vec<Sum>) -> Vec<Sum> {
+    keys.sort_unstable_by(|one, other| (one.database, &one.prefix).cmp(&(other.database, &other.prefix)));
+    let (min_bytes, mut groups) = (MIN_SHARE * bytes_of(&keys), Vec::new());
+    for of_database in keys.chunk_by(|one, next| one.database == next.database) {
+        split(of_database, 0, min_bytes, &mut groups);
+    }
+    groups.sort_by(|one, other| other.bytes.total_cmp(&one.bytes));
+    groups
+}
+
+/// Adds the groups of sorted keys that share their first `offset` bytes.
+fn split(keys: &[Sum], offset: usize, min_bytes: f64, groups: &mut Vec<Sum>) {
+    let (min_bytes_of_id, mut rest) = (min_bytes.max(MIN_SHARE_OF_ID * bytes_of(keys)), Vec::new());
+    for part in keys.chunk_by(|one, next| one.word_at(offset) == next.word_at(offset)) {
+        let word = part[0].word_at(offset);
+        let is_id = word.iter().any(u8::is_ascii_digit);
+        // Without --by-prefix, the command lists the single keys below a prefix.
+        let is_single = part.len() == 1 && offset > 0;
+        let needed_bytes = if is_id { min_bytes_of_id } else { min_bytes };
+        if !word.is_empty() && !is_single && bytes_of(part) > needed_bytes {
+            split(part, offset + word.len(), min_bytes, groups);
+        } else {
+            rest.extend(part);
+        }
+    }
+    let Some((first, last)) = rest.first().zip(rest.last()) else { return };
+    let shared = first.prefix.iter().zip(&last.prefix).take_while(|(one, other)| one == other);
+    let mut prefix = Vec::from_iter(shared.map(|(byte, _)| *byte));
+    // Ids that count up share their first digits.
+    while rest.len() > 1 && prefix.len() > offset && prefix.pop_if(|byte| byte.is_ascii_digit()).is_some() {}
+    let is_rest = keys.iter().filter(|key| key.prefix.starts_with(&prefix)).count() > rest.len();
+    let mut sum = Sum { database: first.database, prefix, is_rest, ..Sum::default() };
+    for key in rest {
+        sum.keys += key.keys;
+        sum.bytes += key.bytes;
+        sum.lasting_bytes += key.lasting_bytes;
+    }
+    groups.push(sum);
+}
+
+fn bytes_of(keys: &[Sum]) -> f64 {
+    keys.iter().map(|key| key.bytes).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_keys_of_usual_libraries_form_one_group_each() {
+        let patterns =
+            ["celery-task-meta-#-a#", "bull:mail:100#", ":1:sessions.cache#", "bull:video:#:logs", "user:#:cart"];
+        let mut keys = vec![Sum::of_key(0, b"celery".into(), 5_000, false)];
+        for (pattern, bytes) in patterns.into_iter().zip([500, 400, 300, 200, 100]) {
+            keys.extend((0..100).map(|id| Sum::of_key(0, pattern.replace('#', &id.to_string()).into(), bytes, false)));
+        }
+        let found = Vec::from_iter(group(keys).iter().map(|it| format!("{} {}", it.prefix.escape_ascii(), it.keys)));
+        let expected =
+            "celery-task-meta- 100, bull:mail: 100, :1:sessions.cache 100, bull:video: 100, user: 100, celery 1";
+        assert_eq!(found.join(", "), expected);
+    }
+}
