@@ -1,5 +1,5 @@
 # Each target runs a script in scripts, tests/bin or tests/checks. The comment at the top of the script describes it.
-.PHONY: help run stop images dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields bench-scrub bench-recovery soak bench-metrics bench-client dashboards screenshot
+.PHONY: help run stop images dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields bench-pools bench-scrub bench-recovery soak bench-metrics bench-client dashboards screenshot
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root; MEMBERS=3 starts three members with an archive
@@ -57,6 +57,8 @@ bench-archive: ## measures what an archive costs, and how fast its log is replay
 	@scripts/bench-archive
 bench-fields: ## measures what other clients notice while a million fields of a hash expire, beside Valkey
 	@scripts/bench-fields
+bench-pools: ## compares the thread pools with two threads, alone and beside a slow script
+	@scripts/bench-pools
 bench-scrub: ## measures the p99 of reads during the scrub and after it; needs root
 	@scripts/bench-scrub
 bench-recovery: ## times a restart, a rebuilt member and restores of a store that exceeds its memory; needs root

@@ -35,4 +35,5 @@ mod to_redis;
 mod transfer;
 mod tutorial;
 mod typed;
+mod under_the_hood;
 mod watch;

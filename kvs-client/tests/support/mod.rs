@@ -16,6 +16,7 @@ pub mod proxy;
 pub mod redis;
 pub mod s3;
 pub mod shards;
+pub mod shell;
 pub mod terminal;
 
 use std::ffi::OsStr;
@@ -204,6 +205,14 @@ impl Server {
         let Outcome { code, errors, .. } = self.run(line.split(' '));
         assert_eq!(code, Some(0), "{line}: {errors}");
         errors
+    }
+
+    /// Like [`succeed`](Self::succeed), but returns standard output.
+    #[track_caller]
+    pub fn print(&self, line: &str) -> String {
+        let outcome = self.run(line.split(' '));
+        assert_eq!(outcome.code, Some(0), "{line}: {}", outcome.errors);
+        outcome.text().to_owned()
     }
 
     /// Kills the server with SIGKILL.

@@ -10,6 +10,7 @@ mod copies;
 mod crash_states;
 mod databases;
 mod eviction;
+mod example;
 mod expiry;
 mod file_order;
 mod format;
