@@ -5,6 +5,7 @@ mod erasure;
 mod hand_over;
 mod history;
 mod if_empty;
+mod incidents;
 mod last_upload;
 mod model;
 mod some_keys;

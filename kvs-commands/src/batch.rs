@@ -10,6 +10,7 @@ mod wire;
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
@@ -26,6 +27,7 @@ use crate::encoding::{to_outcome, unwrap, wrap, write_value};
 use crate::holds::take;
 use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
+use crate::long_runs;
 use crate::lua::{Script, Scripts};
 
 use crate::depth::{DEPTH, Depth};
@@ -224,6 +226,20 @@ impl Batch {
         }
         Ok(reply)
     }
+
+    fn note_if_long(&self, ran: Duration) {
+        if ran < long_runs::MIN_TIME {
+            return;
+        }
+        let Some((client, first)) = self.client.zip(self.commands().next()) else { return };
+        self.scripts.long_runs.add(kvs_protocol::slow::LongRun {
+            at_ms: kvs_engine::Clock::default().machine_time(),
+            ran_us: ran.as_micros().try_into().unwrap_or(u64::MAX),
+            command: if self.watched.is_some() { "exec" } else { first.row.name }.to_owned(),
+            script: self.commands().find_map(long_runs::script_of),
+            client_id: client.to_string(),
+        });
+    }
 }
 
 fn discarded(Failure { code, text }: Failure) -> Failure {
@@ -304,6 +320,7 @@ impl Program for Batch {
         {
             return Ok(wrap(Err(failure)));
         }
+        let began = Instant::now();
         keys.set_memory_budget(self.scripts.memory_budget);
         if self.has_conflict(keys)? {
             return Ok(to_outcome(Ok(Value::NilArray), self.version));
@@ -332,6 +349,7 @@ impl Program for Batch {
         // A late request runs again, and must use its credit only once.
         kvs_engine::deadline::check()?;
         self.scripts.accounts.settle(self.client, &taken, keys);
+        self.note_if_long(began.elapsed());
         Ok(outcome)
     }
 

@@ -35,6 +35,8 @@ pub mod json;
 mod label;
 mod libraries;
 pub mod limits;
+#[doc(hidden)]
+pub mod long_runs;
 mod lua;
 mod named_keys;
 mod note;

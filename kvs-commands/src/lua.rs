@@ -57,6 +57,9 @@ pub struct Scripts {
     pub(crate) accounts: Accounts,
     pub(crate) turns: Turns,
     pub(crate) callees: Callees,
+    /// The requests that have run for long.
+    #[doc(hidden)]
+    pub long_runs: crate::long_runs::LongRuns,
 }
 
 impl Default for Scripts {
@@ -90,6 +93,7 @@ impl Scripts {
             accounts: Accounts::default(),
             turns: Turns::default(),
             callees: Callees::default(),
+            long_runs: Default::default(),
         }
     }
 

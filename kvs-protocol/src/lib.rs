@@ -52,6 +52,8 @@ mod response;
 #[doc(hidden)]
 pub mod shards;
 #[doc(hidden)]
+pub mod slow;
+#[doc(hidden)]
 pub mod status;
 pub mod termination;
 mod text;

@@ -35,7 +35,7 @@ use kvs_commands::{Batch, Channels, Clients, Request, Scripts, to_outcome};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{Attempt, AttemptCause, Completion, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
-use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
+use kvs_protocol::{Answer, ErrorCode, Verb, WireError, slow};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
@@ -56,7 +56,7 @@ use disk_reads::DiskReads;
 use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
-use members::Members;
+use members::{Members, Question};
 use server_info::ServerInfo;
 use writes::{Submission, Writes};
 
@@ -75,7 +75,7 @@ pub(crate) struct Handler {
     backups: Arc<Semaphore>,
     /// `None` without replication.
     group_log: Option<GroupLog>,
-    slow_log: SlowLog,
+    slow_log: Arc<SlowLog>,
     members: Arc<Members>,
     pub(crate) refusals: Refusals,
     /// The threads for slow requests; see `is_slow`.
@@ -110,7 +110,10 @@ impl Handler {
         let slow = SharedQueuePool::with_options(options)?;
         let group_log = server_info.read_log.clone().map(|read| GroupLog::new(&store, read));
         let clients = Clients::new(kvs_commands::names(), server_info.shards.clone());
+        let slow_log = Arc::default();
         let members = Arc::new(Members {
+            slow_log: Arc::clone(&slow_log),
+            scripts: Arc::clone(&scripts),
             own_name: (server_info.replication)().map(|status| status.address),
             channels: Arc::clone(&channels),
             compaction: Compaction::new(&store, server_info.data_dir.clone()),
@@ -136,13 +139,13 @@ impl Handler {
             server_info,
             scripts,
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
-            slow_log: SlowLog::default(),
+            slow_log,
             slow,
         })
     }
 
     /// The latest slow requests.
-    pub(crate) const fn slow_log(&self) -> &SlowLog {
+    pub(crate) fn slow_log(&self) -> &SlowLog {
         &self.slow_log
     }
 
@@ -207,9 +210,10 @@ impl Handler {
         }
     }
 
-    /// Whether a request may block its thread for long: it scans or clears the store, or waits for the Raft leader.
+    /// Whether a request may block its thread for long: it scans or clears the store, or waits for other members.
     pub(crate) fn is_slow(&self, request: &Request) -> bool {
         request.is_slow(self.writes.is_of_group())
+            || matches!(request, Request::Verb(Verb::Info { section: Some(name) }, _) if name == slow::SECTION)
     }
 
     pub(crate) fn admission<'a>(&'a self, responses: &'a ResponseQueue) -> Admission<'a> {
@@ -289,6 +293,9 @@ impl Handler {
                     .remove(database, prefix, &|_| true, &responses.peer(session.token_name()))
                     .map(|_| Answer::Null),
             ),
+            Verb::Info { section: Some(name) } if name == slow::SECTION => {
+                self.members.ask_all(&Question::SlowLog, slow::SECTION, &self.server_info)
+            }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => {
                 audit::act(&responses.peer(session.token_name()), "backup", None, "makes a backup of all data");

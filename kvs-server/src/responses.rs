@@ -33,7 +33,7 @@ use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use kvs_commands::{Client, Label};
 
 use activity::ClientActivity;
-use commit_groups::{CommitGroups, CommitTimes};
+use commit_groups::CommitGroups;
 use peer::Peer;
 use pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use reply::{Reply, internal_error};
@@ -245,12 +245,11 @@ impl ResponseQueue {
 
     /// Completes a request with a reply that did not come through the engine's callback.
     pub(crate) fn finish(&self, number: u64, reply: Reply) {
-        self.finish_after(number, reply, None);
+        self.finish_after(number, reply, false);
     }
 
-    /// Completes a request. `group` holds the times of the current commit group, if any. Does nothing if the request is
-    /// already complete.
-    fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
+    /// Completes a request. Does nothing if the request is already complete.
+    fn finish_after(&self, number: u64, reply: Reply, is_of_engine: bool) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes, is_charged })) = state.request(number) else {
             return;
@@ -280,7 +279,7 @@ impl ResponseQueue {
         if has_open_reply {
             state.estimate_bytes = bytes.max(state.estimate_bytes / 2).clamp(MIN_ESTIMATE_BYTES, TURN_BYTES);
         }
-        let group = group.filter(|_| is_write);
+        let group = if is_of_engine { self.commit_groups.times(is_write) } else { None };
         let ended = group.map_or_else(Instant::now, |group| group.ended);
         let times = Times { began, ended, sync: group.map(|group| group.sync) };
         let is_first = state.requests.front().is_some_and(|(first, _)| first.number == number);
@@ -364,7 +363,7 @@ impl Complete for ResponseQueue {
         // When a panic drops a `Completion`, the result says that the store is closing. That error would mislead the
         // client, so report an internal error instead.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
-        self.finish_after(number, reply, self.commit_groups.times());
+        self.finish_after(number, reply, true);
     }
 
     fn lane(&self) -> Option<&Lane> {

@@ -147,7 +147,7 @@ impl Server {
             unarchived_since: Mutex::default(),
         });
         let admin = settings.admin_addr.map(|addr| Admin::start(in_pod(addr), Arc::clone(&state))).transpose()?;
-        let commit_groups = Arc::default();
+        let commit_groups = Arc::new(CommitGroups::new(settings.replication.is_some()));
         Ok(Self { settings, write_coalescer, commit_groups, runtime, listener, state, checks, reloader, admin })
     }
 

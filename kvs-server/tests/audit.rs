@@ -12,7 +12,8 @@ const LIBRARY: &str = "#!lua name=hidden\nredis.register_function('hidden', func
 
 fn start() -> (Process, TempDir) {
     let here = tempdir().unwrap();
-    let tokens = format!("tokens: [{{name: shop, role: write, token: {TOKEN}}}, {{name: viewer, role: read, token: {TOKEN}2}}]");
+    let tokens =
+        format!("tokens: [{{name: shop, role: write, token: {TOKEN}}}, {{name: viewer, role: read, token: {TOKEN}2}}]");
     std::fs::write(here.path().join("tokens"), tokens).unwrap();
     (Process::start(here.path(), &["--auth-tokens", "tokens", "--allow-flush", "false"]), here)
 }
@@ -45,7 +46,8 @@ fn each_act_has_one_line_also_in_a_transaction() {
         wire.ask(line);
     }
     drop(wire);
-    let acts = ["function|load", "client|kill", "function|delete", "slowlog|reset", "log", "hand-over", "compact", "backup"];
+    let acts =
+        ["function|load", "client|kill", "function|delete", "slowlog|reset", "log", "hand-over", "compact", "backup"];
     assert_eq!(lines(server, "audit"), acts.map(|act| format!("{act} shop")));
 }
 

@@ -1,5 +1,6 @@
 //! `status`: prints the address, the response time and the state of a server.
 
+mod causes;
 pub(super) mod format;
 mod sections;
 mod shards;
@@ -36,14 +37,12 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
     let (Survey { mut info, mut outages, warnings }, place) = (survey(session).await?, session.place());
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
     if outages.is_empty() && info.get("store", "keys").is_some() {
-        use ErrorCode::{NoLeader, OutcomeUnknown, Timeout};
+        use ErrorCode::{Forbidden, InvalidRequest, UnknownVerb};
         match keys_by_database(session).await {
-            // A leader takes some seconds to notice that it has lost its majority.
-            Err(Error::Refused { error, .. }) if matches!(error.code, NoLeader | OutcomeUnknown | Timeout) => {
-                outages.push(format!("a read has failed: {}", error.message));
-            }
-            // A token may lack the right to count.
-            Err(Error::Refused { .. }) => {}
+            // A token may lack the right to count, and an old server the request.
+            Err(Error::Refused { error, .. }) if matches!(error.code, Forbidden | InvalidRequest | UnknownVerb) => {}
+            // The store was handed over, or a leader has not noticed yet that it has lost its majority.
+            Err(Error::Refused { error, .. }) => outages.push(format!("a read has failed: {}", error.message)),
             counts => info.sections.extend(counts?.map(|counts| ("databases".to_owned(), counts))),
         }
     }
@@ -79,6 +78,9 @@ pub(crate) async fn survey(session: &mut Router) -> Result<Survey, Error> {
 
 /// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys.
 async fn keys_by_database(session: &mut Router) -> Result<Option<BTreeMap<String, Value>>, Error> {
+    // A token for some databases may still count its own, which shows whether the store serves.
+    let own = session.database;
+    databases::count(session, own).await?;
     let mut counts = databases::others(session).await?;
     if counts.is_empty() {
         return Ok(None);

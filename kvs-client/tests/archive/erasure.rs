@@ -31,7 +31,9 @@ fn delete_values(server: &Server) {
         assert_eq!(error(&reply), None);
         reply
     };
-    let many = |pattern: &str, count| Vec::from_iter((0..count).map(|it: u32| pattern.replace('N', &it.to_string()))).join(" ");
+    let many = |pattern: &str, count| {
+        Vec::from_iter((0..count).map(|it: u32| pattern.replace('N', &it.to_string()))).join(" ")
+    };
     run(&format!("MSET #key #string overwritten #old {}", many(&format!("other:N {}", "x".repeat(200)), 500)));
     run(&format!("HSET busy first #page {}", many("field-N value-N", 500)));
     run(&format!("ZADD scores {}", many("N kept-N N.5 #member-N", 300)));
@@ -54,7 +56,7 @@ fn delete_values(server: &Server) {
 fn compact_under_load(server: &Server) -> String {
     let mut client = Client::connect(server.addr);
     std::thread::scope(|scope| {
-        let (command, mut count) = (scope.spawn(|| server.succeed("compact")), 0);
+        let (command, mut count) = (scope.spawn(|| server.print("compact")), 0);
         while !command.is_finished() {
             count += 1;
             assert_eq!(client.run("HINCRBY busy counter 1"), Reply::Number(count));
@@ -78,7 +80,7 @@ fn a_server_erases_deleted_values_and_lists_what_was_set_aside() {
     let expected = content(&server);
     server.kill();
     let server = Server::start(&scene.path("data"));
-    assert_eq!((content(&server), server.succeed("count").trim()), (expected, "504"));
+    assert_eq!((content(&server), server.print("count").trim()), (expected, "504"));
     let sled = Server::start_with(&scene.path("sled"), &["--engine", "sled"]).run(["compact"]);
     assert!(sled.code != Some(0) && sled.errors.contains("only the kvs engine"), "{sled:?}");
 }
@@ -126,6 +128,6 @@ fn each_shard_is_compacted() {
         servers[0].succeed(&format!("set {key} {SECRET}"));
         servers[0].succeed(&format!("rm {key}"));
     }
-    assert_eq!(servers[0].succeed("compact").lines().count(), 2);
+    assert_eq!(servers[0].print("compact").lines().count(), 2);
     assert_eq!(scene.remains(), "");
 }

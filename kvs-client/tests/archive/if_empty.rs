@@ -109,7 +109,9 @@ fn a_copy_that_has_seen_the_archive_grow_waits_for_a_user_and_is_then_archived_a
     assert_eq!(scene.restore_if_empty("new", STORE).0.code, Some(0));
     let restored = scene.named_member("new", STORE);
     let mut archiver = scene.command(&format!("kvs-client --addr {} archive TARGET --interval 500ms", restored.addr));
-    let _archiver = kvs_testing::Running(archiver.stderr(fs::File::create(scene.path("log")).unwrap()).spawn().unwrap());
-    let log = until("a timeline begins", || fs::read_to_string(scene.path("log")).ok().filter(|it| it.contains("began")));
+    let _archiver =
+        kvs_testing::Running(archiver.stderr(fs::File::create(scene.path("log")).unwrap()).spawn().unwrap());
+    let log =
+        until("a timeline begins", || fs::read_to_string(scene.path("log")).ok().filter(|it| it.contains("began")));
     assert!(!log.contains("without an upload"), "{log}");
 }

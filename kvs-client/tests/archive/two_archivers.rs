@@ -22,7 +22,8 @@ fn at_most_one_of_two_archivers_gets_the_name_of_a_base() {
     let start = Barrier::new(2);
     for from in 2..20 {
         let reserve = || (start.wait(), directory.reserve_base(from).unwrap()).1;
-        let both = std::thread::scope(|scope| [scope.spawn(reserve), scope.spawn(reserve)].map(|it| it.join().unwrap()));
+        let both =
+            std::thread::scope(|scope| [scope.spawn(reserve), scope.spawn(reserve)].map(|it| it.join().unwrap()));
         assert!(both.iter().any(Option::is_none), "{from}");
     }
     assert_eq!(directory.reservations_before(2).unwrap().len(), 3);

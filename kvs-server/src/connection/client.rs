@@ -134,11 +134,13 @@ impl Client {
         let command = self.command_of(format);
         let Peer { address, name: client_name, token_name, .. } = self.peer();
         let client = (address, client_name);
+        let client_id = self.responses.get().and_then(|responses| Some(responses.upgrade()?.resp_client.get()?.id));
         self.shared.metrics.requests.was_slow();
         self.shared.handler.slow_log().note(SlowRequest {
             operation,
             command,
             client,
+            client_id,
             token_name,
             error,
             name,

@@ -14,19 +14,25 @@
 //! | log | running a write, except its fsync: waiting for the previous commit group, and writing its own group |
 //! | sync | in the fsync of the request's commit group |
 //! | response | between completing the request and writing its response: waiting for earlier responses and the client |
+//!
+//! On a member, `sync` is its own latest fsync, and `log` is the rest of the wait for the leader and a majority.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_engine::LogThrottle;
+use kvs_protocol::slow::{SlowClient, SlowReport};
 use kvs_protocol::{ErrorCode, RequestId};
 use serde_json::{Value, json};
 
 use super::failed_requests::RequestName;
 use kvs_commands::limits::SLOW_LOG_ENTRIES as ENTRIES;
 use kvs_commands::{Label, SlowEntry};
+
+/// The number of clients in each generation of [`Last::clients`].
+const CLIENTS: usize = 1024;
 
 /// The times at which a request began and ended.
 #[derive(Debug, Clone, Copy)]
@@ -72,6 +78,8 @@ pub(crate) struct SlowRequest {
     pub(crate) command: Option<&'static str>,
     /// The address of the client, and the name of its connection.
     pub(crate) client: (Option<SocketAddr>, String),
+    /// The id of a Redis client.
+    pub(crate) client_id: Option<u64>,
     pub(crate) token_name: Option<Arc<str>>,
     pub(crate) error: Option<ErrorCode>,
     pub(crate) name: RequestName,
@@ -93,6 +101,19 @@ struct Last {
     total: u64,
     /// Each request with its number and time.
     requests: VecDeque<(u64, SystemTime, SlowRequest)>,
+    /// The latest clients by their ids, and the generation before them. The victims of a long run soon displace its request.
+    clients: [HashMap<u64, SlowClient>; 2],
+}
+
+impl Last {
+    fn note_client(&mut self, SlowRequest { client: (address, name), client_id, token_name, .. }: &SlowRequest) {
+        let Some(id) = *client_id else { return };
+        if self.clients[0].len() >= CLIENTS {
+            self.clients[1] = std::mem::take(&mut self.clients[0]);
+        }
+        let token_name = token_name.as_deref().map(str::to_owned);
+        self.clients[0].insert(id, SlowClient { address: *address, name: name.clone(), token_name });
+    }
 }
 
 impl SlowLog {
@@ -101,6 +122,7 @@ impl SlowLog {
         // The request is cloned only if it gets a log line, because under overload all requests are slow.
         let to_log = self.logged.count().map(|slow| (slow, request.clone()));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        last.note_client(&request);
         last.total += 1;
         let number = last.total;
         if last.requests.len() >= ENTRIES {
@@ -157,6 +179,13 @@ impl SlowLog {
         self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.clear();
     }
 
+    /// The part of this member in the section `slowlogs`, without the long runs.
+    pub(crate) fn report(&self) -> SlowReport {
+        let generations = self.last.lock().unwrap_or_else(PoisonError::into_inner).clients.clone();
+        let clients = generations.into_iter().rev().flatten().map(|(id, client)| (id.to_string(), client)).collect();
+        SlowReport { clients, ..serde_json::from_value(self.section()).unwrap_or_default() }
+    }
+
     /// Builds the section `slowlog` of the `info` response, with the newest request first.
     pub(crate) fn section(&self) -> Value {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -176,6 +205,7 @@ impl SlowRequest {
             "op": self.operation.into_str(),
             "command": self.command,
             "client": self.client.0,
+            "clientId": self.client_id.map(|id| id.to_string()),
             "tokenName": self.token_name.as_deref(),
             "outcome": self.error.map_or("ok", ErrorCode::as_str),
             "connection": self.name.connection,
@@ -215,6 +245,7 @@ mod tests {
             operation: Label::Set,
             command: None,
             client: Default::default(),
+            client_id: None,
             token_name: None,
             error: None,
             name,

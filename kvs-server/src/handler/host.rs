@@ -131,6 +131,7 @@ impl Host for ConnectionHost<'_> {
 
     fn clear_slow_requests(&self) {
         self.slow_log.clear();
+        self.scripts.long_runs.clear();
     }
 
     fn accepts_field_times(&self) -> bool {

@@ -4,14 +4,16 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 
-use kvs_commands::Channels;
+use kvs_commands::{Channels, Scripts};
 use kvs_protocol::compact::CompactRequest;
+use kvs_protocol::slow::SlowReport;
 use kvs_protocol::{Answer, Info};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::compaction::Compaction;
 use super::server_info::ServerInfo;
+use crate::diagnostics::slowlog::SlowLog;
 use crate::responses::reply::Reply;
 
 /// The name of a server without a group.
@@ -22,6 +24,7 @@ const SINGLE: &str = "server";
 #[serde(rename_all = "camelCase")]
 pub(super) enum Question {
     Compact(CompactRequest),
+    SlowLog,
 }
 
 pub(super) struct Members {
@@ -29,6 +32,8 @@ pub(super) struct Members {
     pub(super) own_name: Option<String>,
     pub(super) channels: Arc<Channels>,
     pub(super) compaction: Compaction,
+    pub(super) slow_log: Arc<SlowLog>,
+    pub(super) scripts: Arc<Scripts>,
 }
 
 impl Members {
@@ -55,6 +60,9 @@ impl Members {
     fn answer(&self, question: &Question) -> (String, Value) {
         let name = self.own_name.as_deref().unwrap_or(SINGLE);
         let answer = match question {
+            Question::SlowLog => {
+                json!(SlowReport { long_runs: self.scripts.long_runs.list(), ..self.slow_log.report() })
+            }
             Question::Compact(CompactRequest { start, run }) => {
                 if start.as_deref() == Some(name) {
                     self.compaction.start(*run);

@@ -67,7 +67,7 @@ impl ServerInfo {
                 "shards" => self.shards.as_ref().map_or_else(|| json!({}), |shards| json!(shards.status())),
                 _ => {
                     let message = "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, \
-                                   `load`, `replication`, `shards`";
+                                   `slowlogs`, `load`, `replication`, `shards`";
                     return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
                 }
             };
@@ -141,6 +141,9 @@ fn replication_section(status: &Replication) -> Value {
         let causes: BTreeSet<_> =
             status.unreachable.iter().map(|member| &member.message).chain(&status.problem).collect();
         (section["notReady"], section["causes"]) = (json!(not_ready), json!(causes));
+    }
+    if let Some(to) = status.sealed_for {
+        section["sealedFor"] = json!(to);
     }
     if !status.warnings.is_empty() {
         section["warnings"] = json!(status.warnings);

@@ -25,6 +25,8 @@ pub(crate) struct CommitGroups {
     ended: AtomicInstant,
     /// The duration of the group's fsync, in nanoseconds; 0 if the sync policy required none.
     sync_ns: AtomicU64,
+    /// Whether the replication completes the requests. `sync_ns` then keeps the duration of the latest fsync.
+    is_member: bool,
 }
 
 /// The times of a commit group, for the slow log.
@@ -38,10 +40,15 @@ pub(super) struct CommitTimes {
 }
 
 impl CommitGroups {
-    /// The times of the group that is being completed; `None` between groups.
-    pub(super) fn times(&self) -> Option<CommitTimes> {
-        let ended = self.ended.get()?;
-        Some(CommitTimes { sync: Duration::from_nanos(self.sync_ns.load(Ordering::Relaxed)), ended })
+    pub(crate) fn new(is_member: bool) -> Self {
+        Self { is_member, ..Self::default() }
+    }
+
+    /// The times for a request that the engine completes now; `None` if it has waited for no commit and no majority.
+    pub(super) fn times(&self, is_write: bool) -> Option<CommitTimes> {
+        let ended = if self.is_member { Instant::now() } else { self.ended.get().filter(|_| is_write)? };
+        let sync_ns = if is_write { self.sync_ns.load(Ordering::Relaxed) } else { 0 };
+        Some(CommitTimes { sync: Duration::from_nanos(sync_ns), ended })
     }
 
     /// Wakes a connection when the current group is complete. Between groups, wakes the connection at once.
@@ -70,7 +77,9 @@ impl Observer for CommitGroups {
 
     fn answered(&self) {
         self.ended.set(None);
-        self.sync_ns.store(0, Ordering::Relaxed);
+        if !self.is_member {
+            self.sync_ns.store(0, Ordering::Relaxed);
+        }
         // The connections are woken after the lock is released, because this thread may run the woken task.
         let held = self.held().take();
         held.into_iter().flatten().for_each(Waker::wake);
@@ -113,7 +122,7 @@ mod tests {
     #[test]
     fn an_fsync_is_attributed_only_to_its_own_group() {
         let groups = CommitGroups::default();
-        let sync = || groups.times().map(|times| times.sync);
+        let sync = || groups.times(true).map(|times| times.sync);
         groups.synced(Duration::from_millis(7), 1, 100);
         assert_eq!(sync(), None);
         groups.answers();

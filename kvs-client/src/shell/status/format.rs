@@ -1,5 +1,6 @@
 //! Formats the values in the output of `status`. A missing figure is printed as `-`.
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 /// Formats a JSON value as text. Strings are printed without quotes.
@@ -15,6 +16,12 @@ pub(super) fn time(seconds: Option<f64>) -> String {
         Some(seconds) if seconds >= 1e-3 => format!("{:.1} ms", seconds * 1e3),
         Some(seconds) => format!("{:.1} us", seconds * 1e6),
     }
+}
+
+/// Formats a time in milliseconds since 1970 as date and time.
+pub(super) fn at(milliseconds: &Value) -> String {
+    let moment = milliseconds.as_i64().and_then(|milliseconds| Timestamp::from_millisecond(milliseconds).ok());
+    moment.map_or_else(|| "-".to_owned(), |moment| format!("{moment:.3}").trim_end_matches('Z').to_owned())
 }
 
 /// Formats a number of bytes with a suitable unit.

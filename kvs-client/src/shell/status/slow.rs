@@ -1,4 +1,4 @@
-//! `status --slow`: prints the server's slow log: the last slow requests, with the time that each step took.
+//! `status --slow`: prints the last slow requests of all members, with the time that each step took.
 //!
 //! ```text
 //! 2 slow requests so far at 127.0.0.1:4000, the newest first
@@ -11,15 +11,18 @@
 //!
 //! Invariants: text from the server is escaped for the terminal. Unknown fields of a newer server are ignored.
 
-use jiff::Timestamp;
+use std::cmp::Reverse;
+
+use kvs_protocol::{ErrorCode, slow};
 use serde_json::{Value, json};
 
-use super::format::{plain, time};
+use super::causes::{self, Reports};
+use super::format::{at, plain, time};
 use crate::connection::session::Session;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
-use crate::output::Output;
+use crate::output::{Output, print_info};
 
 /// The section of `info` with the slow log.
 const SECTION: &str = "slowlog";
@@ -35,12 +38,42 @@ pub(crate) async fn slow(session: &mut Router, output: Output) -> Result<(), Err
 }
 
 async fn print(session: &mut Session, output: Output) -> Result<(), Error> {
-    let info = session.info(Some(SECTION)).await?;
-    let field = |name: &str| info.get(SECTION, name).cloned().unwrap_or_default();
-    let (total, requests) = (field("total"), field("requests"));
+    let mut reports = reports(session).await?;
+    let causes = causes::find(&mut reports);
+    let (total, is_group) = (reports.values().map(|report| report.total).sum(), reports.len() > 1);
+    let mut requests = Vec::new();
+    for (member, report) in reports {
+        for mut request in report.requests.into_iter().filter(Value::is_object) {
+            if is_group {
+                request["member"] = member.as_str().into();
+            }
+            requests.push(request);
+        }
+    }
+    requests.sort_by_key(|request| Reverse(request["atMs"].as_u64()));
     let place = session.place();
-    let text = text(&place, total.as_u64().unwrap_or_default(), requests.as_array().map_or(&[], Vec::as_slice));
-    output.report(&text, &json!({"place": place, "total": total, "requests": requests}))
+    let mut text = text(&format!("{place}{}", if is_group { " and the other members" } else { "" }), total, &requests);
+    // The end of a long list stays on the screen.
+    text.extend(causes.iter().map(|cause| format!("\n{}", escape::line(&cause.text()))));
+    output.report(&text, &json!({"place": place, "total": total, "requests": requests, "longRuns": causes}))
+}
+
+/// The report of each member that responds. An older server has only its own slow log.
+async fn reports(session: &mut Session) -> Result<Reports, Error> {
+    let answers = match session.info(Some(slow::SECTION)).await {
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
+            [(String::new(), json!(session.info(Some(SECTION)).await?.sections.remove(SECTION)))].into()
+        }
+        info => info?.sections.remove(slow::SECTION).unwrap_or_default(),
+    };
+    let mut reports = Reports::new();
+    for (member, answer) in answers {
+        match serde_json::from_value(answer) {
+            Ok(report) => reports.extend([(member, report)]),
+            Err(_) => print_info(&format!("the list lacks {}, which is away or too old", escape::line(&member))),
+        }
+    }
+    Ok(reports)
 }
 
 /// The slow log as text, with one line for each request.
@@ -58,18 +91,15 @@ fn text(place: &str, total: u64, requests: &[Value]) -> String {
         let number = |name: &str| request[name].as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string());
         let (at, connection, id) = (at(&request["atMs"]), number("connection"), number("request"));
         let what = if request["command"].is_string() { "command" } else { "op" };
-        let words =
-            [what, "outcome", "id", "client"].into_iter().map(|name| &request[name]).filter(|word| !word.is_null());
-        let words: String = words.map(|word| format!(" {}", plain(word))).collect();
+        let words = [what, "outcome", "id", "client", "script"]
+            .into_iter()
+            .map(|name| &request[name])
+            .filter(|word| !word.is_null());
+        let member = request["member"].as_str().map(|member| format!(" through {member}"));
+        let words: String = words.map(|word| format!(" {}", plain(word))).chain(member).collect();
         text += &format!("\n{at:<23}{times}  {connection:>10}  {id:>7} {}", escape::line(&words));
     }
     text
-}
-
-/// Formats a time in milliseconds since 1970 as date and time.
-fn at(milliseconds: &Value) -> String {
-    let moment = milliseconds.as_i64().and_then(|milliseconds| Timestamp::from_millisecond(milliseconds).ok());
-    moment.map_or_else(|| "-".to_owned(), |moment| format!("{moment:.3}").trim_end_matches('Z').to_owned())
 }
 
 #[cfg(test)]

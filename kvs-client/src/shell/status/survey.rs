@@ -33,7 +33,8 @@ impl Survey {
             Some(Value::Array(texts)) => texts.iter().map(plain).collect(),
             text => Vec::from_iter(text.as_ref().map(plain)),
         };
-        let (outages, mut warnings) = ([take("notReady"), take("causes")].concat(), take("warnings"));
+        let (mut outages, mut warnings) = ([take("notReady"), take("causes")].concat(), take("warnings"));
+        outages.extend(take("sealedFor").iter().map(|to| format!("it was handed over to {to}")));
         let is_set = |field: &str| info.get("store", field).is_some_and(|it| it == true || it.as_u64() > Some(0));
         warnings.extend(STORE_WARNINGS.into_iter().filter(|(field, _)| is_set(field)).map(|(_, text)| text.to_owned()));
         warnings.retain(|warning| !outages.contains(warning));

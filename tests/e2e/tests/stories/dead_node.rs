@@ -26,13 +26,18 @@ pub(super) async fn archive_resumes(namespace: Namespace) -> TestResult {
     // The node lacks the taint if the test has failed early.
     let _ = namespace.kubectl(["taint", "nodes", &node, &format!("{TAINT}-")]).succeed().await;
     namespace.kubectl(["uncordon", &node]).succeed().await?;
-    namespace.kubectl(["wait", "--for=condition=Ready", "node", &node, "--timeout=120s"]).limit(READY_LIMIT).succeed().await?;
+    namespace
+        .kubectl(["wait", "--for=condition=Ready", "node", &node, "--timeout=120s"])
+        .limit(READY_LIMIT)
+        .succeed()
+        .await?;
     result
 }
 
 /// Cordons the node of the archiver, and moves the operator away from it. Returns the node.
 async fn separate_from_operator(namespace: &Namespace) -> Result<String, Failure> {
-    let node = namespace.kubectl(["get", "pods", ARCHIVER, "--output=jsonpath={.items[0].spec.nodeName}"]).succeed().await?;
+    let node =
+        namespace.kubectl(["get", "pods", ARCHIVER, "--output=jsonpath={.items[0].spec.nodeName}"]).succeed().await?;
     namespace.kubectl(["drain", &node, "--pod-selector=kvs.aryavarth.io/operator"]).succeed().await?;
     Ok(node)
 }
@@ -45,7 +50,8 @@ async fn live_without(store: &Store, node: &str) -> TestResult {
     let deploy = r#"{"spec":{"resources":{"limits":{"memory":"1Gi"}}}}"#;
     namespace.kubectl(["patch", "kvsstore/orders", "--type=merge", "--patch", deploy]).succeed().await?;
     until("a changed archiver runs beside the terminating one", RESUME_LIMIT, async || {
-        let columns = "--output=jsonpath={range .items[*]}{.spec.containers[0].resources.limits.memory}={.status.phase} {end}";
+        let columns =
+            "--output=jsonpath={range .items[*]}{.spec.containers[0].resources.limits.memory}={.status.phase} {end}";
         let pods = namespace.kubectl(["get", "pods", ARCHIVER, columns]).succeed().await?;
         if pods.contains("1Gi=Running") { Ok(()) } else { Err(NotYet(pods)) }
     })
@@ -56,7 +62,10 @@ async fn live_without(store: &Store, node: &str) -> TestResult {
     let member = namespace.kubectl(["get", "pods", &on_node, ordinal]).succeed().await?;
     namespace.kubectl(["taint", "nodes", node, TAINT]).succeed().await?;
     wait_until_degraded(store, "Unschedulable").await?;
-    plugin(store, "replace-volumes", &["orders", "--member", member.trim(), "--yes"]).limit(RESUME_LIMIT).succeed().await?;
+    plugin(store, "replace-volumes", &["orders", "--member", member.trim(), "--yes"])
+        .limit(RESUME_LIMIT)
+        .succeed()
+        .await?;
     store.ready().await?;
     archive_reaches_the_present(store).await
 }

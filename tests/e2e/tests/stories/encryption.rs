@@ -1,11 +1,11 @@
 //! Turns on TLS in the three steps of the manual, while clients open new connections through the Service.
 
+use kvs_e2e::Failure;
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::Background;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::terminal::Terminal;
-use kvs_e2e::Failure;
 use serde_json::{Value, json};
 
 use crate::access::certificate;
@@ -59,9 +59,12 @@ async fn secret(store: &Store, name: &str, key: &str) -> Result<String, Failure>
 /// Starts a client on the node of a member. With a CA, it uses TLS.
 async fn client(store: &Store, ca: &str) -> Result<Background, Failure> {
     let Namespace { cluster, name, .. } = &store.namespace;
-    let address = store.namespace.kubectl(["get", "service/orders", "--output=jsonpath={.spec.clusterIP}"]).succeed().await?;
+    let address =
+        store.namespace.kubectl(["get", "service/orders", "--output=jsonpath={.spec.clusterIP}"]).succeed().await?;
     let network = cluster.network_of(&store.pod().await?.spec.and_then(|spec| spec.node_name).unwrap_or_default());
-    let line = format!("exec nsenter --net={network} python3 tests/clients/python/new_connections.py {address} orders.{name}.svc");
+    let line = format!(
+        "exec nsenter --net={network} python3 tests/clients/python/new_connections.py {address} orders.{name}.svc"
+    );
     cluster.shell(&line).env_var("TOKEN", secret(store, "orders-token", "token").await?).env_var("CA", ca).start()
 }
 

@@ -159,7 +159,8 @@ pub(super) async fn copy_waits(namespace: Namespace) -> TestResult {
     let (server, original) = crate::going_back::archived(&namespace, json!({})).await?;
     let staging = Namespace::unique(Rc::clone(&namespace.cluster), "staging").await?;
     server.create_secret(&staging).await?;
-    let storage = json!({"size": "256Mi", "movedFromNamespace": namespace.name, "retentionPolicy": {"whenDeleted": "Delete"}});
+    let storage =
+        json!({"size": "256Mi", "movedFromNamespace": namespace.name, "retentionPolicy": {"whenDeleted": "Delete"}});
     let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": server.object_storage()}});
     let (copy, spec) = (staging.store("orders"), json!({"archive": archive, "storage": storage}).to_string());
     copy.apply(&spec).await?;

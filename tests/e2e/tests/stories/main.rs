@@ -157,7 +157,8 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
         Test::new("gitops_waits_for_an_unclear_archive", gitops::unclear_archive).with_limit(PAGE_LIMIT),
         Test::new("gitops_keeps_a_copied_manifest_waiting", gitops::copy_waits).with_limit(PAGE_LIMIT),
-        Test::new("encryption_begins_without_a_failed_connection", encryption::begins_under_load).with_limit(PAGE_LIMIT),
+        Test::new("encryption_begins_without_a_failed_connection", encryption::begins_under_load)
+            .with_limit(PAGE_LIMIT),
         Test::new("gitops_brings_back_all_shards", gitops::shards_return).with_limit(PAGE_LIMIT),
         Test::new("a_standby_gets_the_store_and_gives_it_back", standby::there_and_back).with_limit(PAGE_LIMIT),
         Test::new("a_standby_replaces_a_lost_store", standby::region_is_lost).with_limit(PAGE_LIMIT),

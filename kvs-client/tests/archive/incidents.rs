@@ -1,0 +1,102 @@
+//! Asks the questions of an incident, and reads only the output.
+
+use std::time::Duration;
+
+use kvs_testing::Group;
+use kvs_testing::resp::{Client, error, ok};
+use serde_json::Value;
+
+use super::{Scene, moment, ready};
+use crate::support::{Server, until_slowly};
+
+fn set_all(server: &Server, prefix: &str, numbers: std::ops::Range<u32>, value: &str) {
+    let pairs: String = numbers.map(|number| format!(" {prefix}{number} {value}")).collect();
+    server.succeed(&format!("redis MSET{pairs}"));
+}
+
+#[test]
+fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes_of_other_keys() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    set_all(&server, "cart:", 0..200, "old");
+    let _archiver = scene.archive(&server, "1d");
+    let before = moment();
+    set_all(&server, "cart:", 187..201, "damaged");
+    std::thread::sleep(Duration::from_millis(1_500));
+    set_all(&server, "cart:", 140..189, "good");
+    let restore = format!("kvs-client --addr {} restore --from TARGET --prefix cart: --replace --until", server.addr);
+    let plan = scene.run(&format!("{restore} {before}"));
+    assert!(plan.text().contains("undoes 62 writes of 60 keys"), "{plan:?}");
+    scene.run(&format!("{restore} latest --changed-until {before}")).assert_fails_naming(2, &["not after --until"]);
+
+    let history = scene.run(&format!("kvs-client history --from TARGET --prefix cart: --since {before}")).errors;
+    let (_, command) = history.lines().find_map(|line| line.split_once("14 written: ")).expect(&history);
+    let done = scene.succeed(&format!("{} --addr {} --yes", command.replace('\'', ""), server.addr));
+    for words in ["14 selected keys changed", "1 of them are new", "undoes 2 writes of 2 keys", "restored 13 keys"] {
+        assert!(done.contains(words), "{done}");
+    }
+    let values = server.print("scan cart: --values");
+    assert_eq!(["old", "good", "damaged"].map(|value| values.matches(value).count()), [153, 47, 1]);
+}
+
+#[test]
+fn many_small_keys_are_found_in_any_database_and_in_a_sample() {
+    let scene = Scene::new(None);
+    let server = Server::start(&scene.path("data"));
+    server.succeed(&format!("redis SET report:1 {} EX 600", "x".repeat(20_000)));
+    let mut client = Client::connect(server.addr);
+    let pairs: String = (0..800).map(|number| format!(" celery-task-meta-{number:x}0 {}", "x".repeat(40))).collect();
+    assert_eq!([client.run("SELECT 3"), client.run(&format!("MSET{pairs}"))], [ok(), ok()]);
+    for (sample, is_estimate) in [("1000", false), ("100", true)] {
+        let found = server.run(["largest", "--by-prefix", "--sample", sample]);
+        let rows =
+            Vec::from_iter(found.text().lines().map(|line| Vec::from_iter(line.split_whitespace().skip(2)).join(" ")));
+        assert_eq!(rows, ["KEYS NO-TTL DB PREFIX", "800 100% 3 celery-task-meta-*", "1 0% 0 report:1*"], "{found:?}");
+        assert_eq!(found.errors.contains("a sample of 101 of 801 keys"), is_estimate, "{found:?}");
+    }
+}
+
+#[test]
+fn each_member_names_a_slow_script_and_its_client_and_books_no_wait_as_index() {
+    const SCRIPT: &str =
+        "local sum = 0 for step = 1, 10000000 do sum = sum + step end return redis.call('INCR', 'runs')";
+    let (scene, group) = (Scene::new(None), Group::of(3));
+    let flags = ["--limits-slow-request-ms", "1", "--max-script-ms", "60000"];
+    let members = [0, 1, 2].map(|number| scene.member_of(&group, number, &flags)).map(ready);
+    let follower = members.iter().position(|member| member.print("status").contains("role follower")).unwrap();
+    let mut client = Client::connect(members[follower].addr);
+    assert_eq!(client.run("CLIENT SETNAME reports"), ok());
+    assert_eq!(error(&client.ask(&["EVAL", SCRIPT, "0"])), None);
+    client.disconnect();
+    let loaded = members[0].run(["redis", "SCRIPT", "LOAD", SCRIPT]);
+    let requests = |member: &Server| {
+        let report: Value = serde_json::from_str(&member.print("-o json status --slow")).unwrap();
+        report["requests"].as_array().unwrap().clone()
+    };
+    for member in &members {
+        let cause = format!("cause: eval {} ran 1 time", loaded.text().trim());
+        let text = until_slowly("the cause", || Some(member.print("status --slow")).filter(|it| it.contains(&cause)));
+        assert!(text.contains(&format!("named reports, through {}", group.peer(follower))), "{text}");
+    }
+    let script = requests(&members[0]).into_iter().find(|request| request["command"] == "eval").unwrap();
+    assert_eq!(script["indexUs"], script["ranUs"]);
+    let set = until_slowly("a slow write", || {
+        members[follower].succeed(&format!("set key {}", "x".repeat(100_000)));
+        requests(&members[0]).into_iter().find(|request| request["op"] == "set")
+    });
+    assert!(set["indexUs"] == 0 && set["syncUs"] != 0, "{set}");
+}
+
+#[test]
+fn the_status_of_a_store_that_was_handed_over_says_that_it_does_not_serve() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    server.succeed("status");
+    super::hand_over::seal(&server, "west");
+    let status = server.run(["status"]);
+    assert!(
+        status.code == Some(6) && status.text().starts_with("not ready") && status.errors.contains("west"),
+        "{status:?}"
+    );
+}
