@@ -20,4 +20,4 @@ while not select.select([sys.stdin], [], [], 0.05)[0]:
         lines = [replies.readline(), replies.readline()]
         assert lines[1].startswith(":"), lines
     count += 1
-print(count)
+print(count, file=sys.stderr)
