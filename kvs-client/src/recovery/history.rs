@@ -75,22 +75,19 @@ pub(crate) fn server_flags(query: &HistoryQuery, database: u8, has_db_flag: bool
 /// the command that undoes a line, and the database.
 pub(crate) fn print(lines: &str, query: &HistoryQuery, restore: (&str, u8), output: Output) -> Result<(), Error> {
     let zone = Zone::local();
-    let (mut has_changes, mut commands) = (false, Vec::new());
+    let (mut has_changes, mut mistakes) = (false, Vec::new());
     for text in lines.lines() {
         match serde_json::from_str::<Line>(text) {
             Ok(line) => {
-                commands.extend(undo_command(&line, query, restore, &zone));
+                mistakes.extend(Mistake::of(&line));
                 has_changes |= line.event.is_change();
                 output.report(&escape::line(&line.text(&zone)), &json!(line))?;
             }
             Err(_) => print_info(text),
         }
     }
-    if !commands.is_empty() && output != Output::Json {
-        print_info(
-            "to restore only the keys that changed during one line, run its command with the flags that reach your store:",
-        );
-        commands.iter().for_each(|command| print_info(command));
+    if output != Output::Json {
+        print_undo_commands(mistakes, query, restore, &zone);
     }
     if has_changes && query.key.is_some() && output != Output::Json {
         print_info("these times are right only for this key; to restore several keys, take the time from --prefix");
@@ -98,15 +95,41 @@ pub(crate) fn print(lines: &str, query: &HistoryQuery, restore: (&str, u8), outp
     Ok(())
 }
 
-/// The command that undoes the writes or the removals of one line about a prefix.
-fn undo_command(line: &Line, query: &HistoryQuery, (restore, database): (&str, u8), zone: &Zone) -> Option<String> {
-    let Event::Keys(burst) = &line.event else { return None };
+/// Changes that a restore can undo.
+struct Mistake {
+    title: String,
+    first_ms: u64,
+    last_ms: u64,
+}
+
+impl Mistake {
+    fn of(line: &Line) -> Option<Self> {
+        let Event::Keys(burst) = &line.event else { return None };
+        let title = format!("{} {}", burst.count, burst.change);
+        matches!(burst.change.as_str(), "written" | "removed").then_some(Self {
+            title,
+            first_ms: line.at_ms,
+            last_ms: burst.until_ms,
+        })
+    }
+}
+
+/// Prints a command for each line about a prefix, and one for all of them.
+fn print_undo_commands(mut mistakes: Vec<Mistake>, query: &HistoryQuery, (restore, database): (&str, u8), zone: &Zone) {
+    let Some(last_ms) = mistakes.iter().map(|mistake| mistake.last_ms).max() else { return };
+    if let [Mistake { first_ms, .. }, _, ..] = mistakes[..] {
+        mistakes.push(Mistake { title: "all these lines".to_owned(), first_ms, last_ms });
+    }
     let mut command = format!("{restore} --db {database}");
     let prefix = query.prefix.as_ref().filter(|prefix| !prefix.is_empty());
     command.extend(prefix.map(|prefix| format!(" --prefix={}", quoted(prefix.as_encoded_bytes()))));
     command.extend(query.from_store.as_ref().map(|store| format!(" --from-store {}", quoted(store.as_bytes()))));
-    let [before, last] = [line.at_ms.saturating_sub(1), burst.until_ms].map(|at| zone.exact(at));
-    matches!(burst.change.as_str(), "written" | "removed").then(|| {
-        format!("{} {}: {command} --until {before} --changed-until {last} --replace", burst.count, burst.change)
-    })
+    print_info(
+        "to undo a mistake, run one of these commands, with the flags that reach your store; for several lines, take \
+         --until of the first and --changed-until of the last:",
+    );
+    for Mistake { title, first_ms, last_ms } in mistakes {
+        let [before, last] = [first_ms.saturating_sub(1), last_ms].map(|at| zone.exact(at));
+        print_info(&format!("{title}: {command} --until {before} --changed-until {last} --replace"));
+    }
 }

@@ -76,12 +76,13 @@ async fn states(session: &mut Session, request: &CompactRequest) -> Result<BTree
         let Some((absent, _)) = answers.iter().find(|(_, state)| state.is_null()) else {
             return serde_json::from_value(json!(answers)).map_err(|_| session.unexpected("compact"));
         };
+        let place = format!("the member {}", escape::line(absent));
+        retry.announce(&format!("{place} does not respond"));
         if !retry.pause().await {
-            return Err(Error::Data(format!(
-                "deleted values may remain, because the member {} does not respond or is too old; bring it back or \
-                 upgrade it, and {ADVICE}",
-                escape::line(absent)
-            )));
+            let causes = format!(
+                "it is away or too old, so deleted values may remain; bring it back or upgrade it, and {ADVICE}"
+            );
+            return Err(Error::NotReady { place, causes });
         }
     }
 }

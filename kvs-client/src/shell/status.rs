@@ -11,6 +11,7 @@ mod watch;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{ErrorCode, Verb};
 use serde_json::{Value, json};
 
@@ -43,6 +44,7 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
             Err(Error::Refused { error, .. }) if matches!(error.code, Forbidden | InvalidRequest | UnknownVerb) => {}
             // The store was handed over, or a leader has not noticed yet that it has lost its majority.
             Err(Error::Refused { error, .. }) => outages.push(format!("a read has failed: {}", error.message)),
+            Err(Error::Timeout { .. }) => outages.push("it responds, but has completed no read in time".to_owned()),
             counts => info.sections.extend(counts?.map(|counts| ("databases".to_owned(), counts))),
         }
     }
@@ -78,9 +80,14 @@ pub(crate) async fn survey(session: &mut Router) -> Result<Survey, Error> {
 
 /// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys.
 async fn keys_by_database(session: &mut Router) -> Result<Option<BTreeMap<String, Value>>, Error> {
-    // A token for some databases may still count its own, which shows whether the store serves.
-    let own = session.database;
-    databases::count(session, own).await?;
+    // A token for some databases can count only those, which still shows whether the store serves.
+    for database in 0..DATABASES {
+        match databases::count(session, database).await {
+            Err(Error::Refused { error, .. }) if error.code == ErrorCode::Forbidden => {}
+            Err(error) => return Err(error),
+            Ok(_) => break,
+        }
+    }
     let mut counts = databases::others(session).await?;
     if counts.is_empty() {
         return Ok(None);

@@ -99,7 +99,7 @@ fn members_erase_deleted_values_without_a_gap_in_the_archive_and_only_together()
 
     third.kill();
     let refused = first.run(["compact", "--timeout", "5"]);
-    assert!(refused.code != Some(0) && refused.errors.contains(group.peer(2)), "{refused:?}");
+    assert!(refused.code == Some(6) && refused.errors.contains(group.peer(2)), "{refused:?}");
     assert_eq!(content(&ready(scene.member_of(&group, 2, &[]))), content(&first));
 }
 

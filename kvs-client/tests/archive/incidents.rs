@@ -51,7 +51,7 @@ fn many_small_keys_are_found_in_any_database_and_in_a_sample() {
         let found = server.run(["largest", "--by-prefix", "--sample", sample]);
         let rows =
             Vec::from_iter(found.text().lines().map(|line| Vec::from_iter(line.split_whitespace().skip(2)).join(" ")));
-        assert_eq!(rows, ["KEYS NO-TTL DB PREFIX", "800 100% 3 celery-task-meta-*", "1 0% 0 report:1*"], "{found:?}");
+        assert_eq!(rows, ["KEYS NO-TTL DB PREFIX", "800 100% 3 celery-task-meta-*", "1 0% 0 report:1"], "{found:?}");
         assert_eq!(found.errors.contains("a sample of 101 of 801 keys"), is_estimate, "{found:?}");
     }
 }
@@ -99,4 +99,18 @@ fn the_status_of_a_store_that_was_handed_over_says_that_it_does_not_serve() {
         status.code == Some(6) && status.text().starts_with("not ready") && status.errors.contains("west"),
         "{status:?}"
     );
+}
+
+#[test]
+fn the_status_notices_a_lost_majority_at_once_also_with_a_token_for_one_database() {
+    let (scene, group) = (Scene::new(None), Group::of(3));
+    let tokens = scene.path("tokens").display().to_string();
+    std::fs::write(&tokens, "tokens: [{name: shop, role: write, token: token-of-the-web-shop, databases: [1]}]")
+        .unwrap();
+    std::fs::write(scene.path("token"), "token-of-the-web-shop").unwrap();
+    let [first, others @ ..] = [0, 1, 2].map(|number| scene.member_of(&group, number, &["--auth-tokens", &tokens]));
+    let status = || scene.run(&format!("kvs-client --addr {} --token-file token --timeout 3 status", first.addr));
+    until_slowly("all members vote", || status().text().starts_with("ok").then_some(()));
+    drop(others);
+    assert_eq!(status().code, Some(6));
 }

@@ -117,7 +117,7 @@ impl KeyRestore<'_> {
                 "database {} of the old data lacks {}; {}",
                 self.selection.database,
                 describe(pattern),
-                report.explain_lack()
+                report.explain_lack(survey.keys > 0)
             ),
             None if survey.existing == survey.keys && !self.flags.replace => self.about_kept(survey.existing),
             None => return Ok(()),

@@ -25,8 +25,9 @@ impl Report {
         }
     }
 
-    /// Why the old data lacks a key or a prefix, as far as the data shows it.
-    pub(super) fn explain_lack(&self) -> String {
+    /// Why the old data lacks a key or a prefix, as far as the data shows it. If it `has_others` of the selection, the
+    /// database is the right one.
+    pub(super) fn explain_lack(&self, has_others: bool) -> String {
         let search = "`history` shows when it existed";
         let Some(Absent { expired_keys, other_databases }) = &self.absent else {
             return format!("{search}, and whether it has expired");
@@ -39,6 +40,7 @@ impl Report {
         }
         match Vec::from_iter(other_databases.iter().map(u8::to_string)).join(" or ") {
             numbers if numbers.is_empty() => format!("no other database had it at that time; {search}"),
+            _ if has_others => search.to_owned(),
             numbers => format!("another database has selected keys; try --db {numbers}"),
         }
     }

@@ -53,6 +53,9 @@ pub(super) async fn run(
         }
     }
     let Survey { keys, scanned, skipped, .. } = survey;
+    if keys.is_empty() && prefix.contains(&b'*') {
+        print_info("no key has this prefix; `*` is not a wildcard, so leave it out");
+    }
     print(&grouping::group(keys), limit, skipped > 0, output)?;
     if skipped > 0 {
         print_info(&format!(
@@ -122,7 +125,11 @@ fn print(sums: &[Sum], limit: usize, is_estimate: bool, output: Output) -> Resul
         let [bytes, keys, lasting_bytes] = [sum.bytes, sum.keys, sum.lasting_bytes].map(|it| it.round() as u64);
         let (share, lasting) = (percent(sum.bytes, total_bytes), percent(sum.lasting_bytes, sum.bytes));
         let prefix = escape::bytes(&sum.prefix).to_string();
-        let name = format!("{prefix}*{}", if sum.is_rest { " (the rest)" } else { "" });
+        let name = match (keys, sum.is_rest) {
+            (1, _) => prefix.clone(),
+            (_, true) => format!("{prefix}* (the rest)"),
+            (_, false) => format!("{prefix}*"),
+        };
         let object = json!({"db": sum.database, "prefix": prefix, "rest": sum.is_rest, "keys": keys, "bytes": bytes,
                             "bytesWithoutTtl": lasting_bytes, "estimated": is_estimate});
         output.report(

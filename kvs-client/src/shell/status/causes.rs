@@ -13,6 +13,8 @@ use super::format::{at, time};
 
 /// The number of causes that are named.
 const MAX_CAUSES: usize = 3;
+/// A cause is left out if the first one has taken this many times as long. On a busy machine, any request can run long.
+const MAX_FACTOR: u64 = 10;
 
 /// The report of each member, by its name.
 pub(super) type Reports = BTreeMap<String, SlowReport>;
@@ -57,6 +59,8 @@ pub(super) fn find(reports: &mut Reports) -> Vec<Cause> {
     let mut causes = Vec::from_iter(causes.into_values());
     causes.sort_by_key(|cause| Reverse(cause.total_us));
     causes.truncate(MAX_CAUSES);
+    let highest_us = causes.first().map_or(0, |cause| cause.total_us);
+    causes.retain(|cause| cause.total_us >= highest_us / MAX_FACTOR);
     causes
 }
 
