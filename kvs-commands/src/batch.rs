@@ -236,9 +236,20 @@ impl Batch {
             at_ms: kvs_engine::Clock::default().machine_time(),
             ran_us: ran.as_micros().try_into().unwrap_or(u64::MAX),
             command: if self.watched.is_some() { "exec" } else { first.row.name }.to_owned(),
-            script: self.commands().find_map(long_runs::script_of),
+            script: self.commands().find_map(script_of),
             client_id: client.to_string(),
         });
+    }
+}
+
+/// The SHA-1 of the script that a command calls, or the name of its function.
+fn script_of(command: &Command) -> Option<String> {
+    match command.row.name.trim_end_matches("_ro") {
+        "eval" => Some(sha1_smol::Sha1::from(command.word(1)).digest().to_string()),
+        "evalsha" | "fcall" => {
+            Some(command.word(1).iter().take(long_runs::MAX_NAME_BYTES).copied().map(char::from).collect())
+        }
+        _ => None,
     }
 }
 

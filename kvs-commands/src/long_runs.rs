@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use kvs_protocol::slow::LongRun;
 
-use crate::command::Command;
 use crate::limits::SLOW_LOG_ENTRIES;
 
 /// A run of at least this time is long.
 pub(crate) const MIN_TIME: Duration = Duration::from_millis(10);
 /// How much of the name of a function is kept, in bytes.
-const MAX_NAME_BYTES: usize = 64;
+pub(crate) const MAX_NAME_BYTES: usize = 64;
 
 /// The runs, oldest first.
 #[derive(Default)]
@@ -39,14 +38,5 @@ impl LongRuns {
     /// Removes all runs.
     pub fn clear(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
-    }
-}
-
-/// The SHA-1 of the script that a command calls, or the name of its function.
-pub(crate) fn script_of(command: &Command) -> Option<String> {
-    match command.row.name.trim_end_matches("_ro") {
-        "eval" => Some(sha1_smol::Sha1::from(command.word(1)).digest().to_string()),
-        "evalsha" | "fcall" => Some(command.word(1).iter().take(MAX_NAME_BYTES).copied().map(char::from).collect()),
-        _ => None,
     }
 }

@@ -39,7 +39,7 @@ use kvs_protocol::{Answer, ErrorCode, Verb, WireError, slow};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
-use crate::diagnostics::audit::{self, Refusals};
+use crate::audit::{self, Refusals};
 use crate::diagnostics::slowlog::SlowLog;
 use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;

@@ -21,6 +21,7 @@
 
 mod access;
 mod admin;
+mod audit;
 mod close_reason;
 mod command_line;
 mod commands;

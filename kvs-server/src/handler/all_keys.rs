@@ -17,7 +17,7 @@ use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
 use super::group_log::{GroupLog, run_batch};
 use super::server_info::ServerInfo;
-use crate::diagnostics::audit;
+use crate::audit;
 use crate::limits::NUMBERED_PAGE_BYTES;
 use crate::responses::peer::Peer;
 

@@ -11,7 +11,7 @@ use super::Handler;
 use super::group_log::GroupLog;
 use super::members::Question;
 use crate::access::Session;
-use crate::diagnostics::audit;
+use crate::audit;
 use crate::responses::peer::Peer;
 use crate::responses::reply::Reply;
 
