@@ -165,8 +165,8 @@ impl<W: Waiter> Log<W> {
     }
 
     /// See [`ReserveShare::fits`](crate::ReserveShare::fits).
-    pub(crate) fn used_quarters(&self) -> Option<u64> {
-        self.space.used_quarters(self.live_bytes(), self.segment_bytes)
+    pub(crate) fn used_quarters(&self, live_bytes: u64) -> Option<u64> {
+        self.space.used_quarters(live_bytes, self.segment_bytes)
     }
 
     /// Fsyncs and seals a segment that takes no more appends.

@@ -271,11 +271,8 @@ impl Writer {
         if let Some(old) = old {
             let segment = view.segment(old.slot());
             segment.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
-            self.usage.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
         }
-        if let Some(new) = new {
-            self.usage.add_live(view.segment(new.slot()), new);
-        }
+        self.usage.replace_live(old, new.map(|new| (&**view.segment(new.slot()), new)));
         let is_counted = hash.shard < PAGE_SPACE * SHARDS;
         match (old, new) {
             (Some(old), Some(new)) => {

@@ -347,7 +347,8 @@ impl KvStore {
     #[doc(hidden)]
     #[must_use]
     pub fn used_quarters(&self) -> Option<u64> {
-        self.core().reader.log.used_quarters()
+        let core = self.core();
+        core.reader.log.used_quarters(core.writer.usage.needed_bytes())
     }
 
     /// The error for a write that adds data.

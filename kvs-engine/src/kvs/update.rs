@@ -168,7 +168,7 @@ impl Updater {
         let log = &self.writer.reader.log;
         match log.space.check_growth() {
             Ok(()) => *uses_ballast &= !request.share.is_growth(),
-            Err(_) if request.share.fits(|| log.used_quarters()) => {}
+            Err(_) if request.share.fits(|| log.used_quarters(self.writer.usage.needed_bytes())) => {}
             // The log refuses the request, unless it has space again by then.
             Err(_) if request.share.is_growth() => *uses_ballast = false,
             Err(refusal) => return Err(refusal),

@@ -1,7 +1,7 @@
 //! `Usage` totals the sizes of a store's records and index, so that writers and statistics need no lock to read them.
 //!
-//! The record totals are approximate. They only decide when to wake the compactor. The compactor then computes exact
-//! totals from the segments.
+//! The record totals are approximate. They decide when to wake the compactor, which then computes exact totals from the
+//! segments, and how much of the reserve of a full volume is used.
 
 use super::compaction_trigger::bytes_per_second;
 use super::index::{Index, PAGE_SPACE};
@@ -41,16 +41,26 @@ impl Usage {
         Self {
             record_bytes: sum(|segment| segment.record_bytes()),
             live_bytes: sum(|segment| segment.live_bytes.load(Ordering::Relaxed)),
+            kept_bytes: sum(|segment| segment.kept_bytes()),
             keys: AtomicU64::new(keys),
             index_bytes: AtomicU64::new(index_bytes),
             ..Self::default()
         }
     }
 
-    /// Adds a newly indexed record to the live bytes of `segment` and of the store.
-    pub(super) fn add_live(&self, segment: &Segment, place: Location) {
-        segment.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
-        self.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
+    /// Counts `new` in its segment, and in the store instead of `old`. No reader of the total sees both or neither.
+    pub(super) fn replace_live(&self, old: Option<Location>, new: Option<(&Segment, Location)>) {
+        let old_bytes = old.map_or(0, Location::charge_bytes);
+        let new_bytes = new.map_or(0, |(_, place)| place.charge_bytes());
+        if let Some((segment, _)) = new {
+            segment.live_bytes.fetch_add(new_bytes, Ordering::Relaxed);
+        }
+        self.live_bytes.fetch_add(new_bytes.wrapping_sub(old_bytes), Ordering::Relaxed);
+    }
+
+    /// The bytes that a compaction would keep. A sum over the segments would count a record twice while it moves.
+    pub(super) fn needed_bytes(&self) -> u64 {
+        self.live_bytes.load(Ordering::Relaxed) + self.kept_bytes.load(Ordering::Relaxed)
     }
 
     /// The size in bytes of obsolete values and removals: all records that the index does not refer to.

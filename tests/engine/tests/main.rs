@@ -32,6 +32,7 @@ mod panics;
 mod plain_sets;
 mod races;
 mod repair;
+mod reserve;
 mod rounds;
 mod scrub;
 mod support;

@@ -224,8 +224,7 @@ impl Step<'_> {
             let new = Location::new(segment.slot(), offset, batch, bytes);
             let mut shard = self.index.lock(hash);
             if shard.replace(hash, old, new) {
-                self.usage.add_live(&segment, new);
-                self.usage.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
+                self.usage.replace_live(Some(old), Some((&segment, new)));
             }
         }
     }
