@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
-use kvs_resources::pod_layout::RESTORE_CONTAINER;
+use kvs_resources::pod_layout::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use serde_json::Value;
 
 use super::logs::READ_LOGS;
@@ -27,6 +27,8 @@ impl RestoreProgress {
     /// Prints what the pods of a store have reported since the last call.
     pub(super) async fn follow_store(&self, cluster: &Cluster, pods: &[Value]) {
         self.follow(cluster, pods, RESTORE_CONTAINER).await;
+        // The first start after a restore may have to index all data.
+        self.follow(cluster, pods, SERVER_CONTAINER).await;
     }
 
     /// Prints what a container of these pods has reported since the last call, if the user may read its log.
@@ -40,7 +42,7 @@ impl RestoreProgress {
 
     fn record(&self, pod: &str, line: &str) {
         let Some(progress) = progress_in(line) else { return };
-        if self.printed.borrow_mut().insert(pod.to_owned(), progress.to_owned()).as_deref() != Some(progress) {
+        if self.printed.borrow_mut().insert(pod.to_owned(), progress.clone()).as_ref() != Some(&progress) {
             print_info(&format!("{pod}: {progress}"));
             self.has_advanced.set(true);
         }
@@ -81,5 +83,15 @@ mod tests {
         };
         assert!(progress.while_advancing::<()>(wait).await.is_err());
         assert_eq!(percents.next(), Some(30));
+    }
+
+    #[test]
+    fn the_json_log_of_a_starting_server_counts_only_with_its_progress() {
+        let progress = RestoreProgress::default();
+        for (target, counts) in [("kvs_server", false), ("progress", true)] {
+            let line = serde_json::json!({"level": "INFO", "target": target, "message": "indexing the data: 9 %"});
+            progress.record("pod", &format!("{line}\n"));
+            assert_eq!(progress.has_advanced.take(), counts, "{target}");
+        }
     }
 }

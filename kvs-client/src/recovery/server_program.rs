@@ -23,6 +23,9 @@ pub(super) fn cannot_run(error: &io::Error) -> Error {
 }
 
 /// The text of a line of the server's log, if that line reports the progress of long work.
-pub(crate) fn progress_in(line: &str) -> Option<&str> {
-    line.split_once(" INFO progress: ").map(|(_, progress)| progress.trim_end())
+pub(crate) fn progress_in(line: &str) -> Option<String> {
+    let Ok(fields) = serde_json::from_str::<serde_json::Value>(line) else {
+        return line.split_once(" INFO progress: ").map(|(_, progress)| progress.trim_end().to_owned());
+    };
+    fields["message"].as_str().filter(|_| fields["target"] == "progress").map(str::to_owned)
 }

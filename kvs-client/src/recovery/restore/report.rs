@@ -54,3 +54,16 @@ impl Report {
         (count > 0).then(|| format!("expired since, and not restored: {} {scope}", counted(count, "key")))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_database_is_suggested_only_if_this_one_has_none_of_the_selection() {
+        let absent = Some(Absent { expired_keys: 0, other_databases: [3].into() });
+        let report = Report { absent, ..Report::default() };
+        assert!(report.explain_lack(false).contains("--db 3"));
+        assert!(!report.explain_lack(true).contains("--db"));
+    }
+}

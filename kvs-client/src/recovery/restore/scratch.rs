@@ -128,7 +128,7 @@ async fn wait_with_progress(server: &mut Child, log: &Path) -> Result<ExitStatus
             return status.map_err(Error::Runtime);
         }
         for progress in fs::read_to_string(log).unwrap_or_default().lines().filter_map(progress_in).skip(printed) {
-            print_info(progress);
+            print_info(&progress);
             printed += 1;
         }
     }
