@@ -184,6 +184,21 @@ pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
+/// Applies the manifest of docs/under-the-hood.md. A test of kvs-client runs the commands of that page.
+pub(super) async fn of_the_core(namespace: Namespace) -> TestResult {
+    for step in Page::read("docs/under-the-hood.md")?.steps() {
+        if let Step::Manifest(manifest) = step {
+            namespace.apply(manifest).await?;
+        }
+    }
+    let orders = namespace.store("orders");
+    orders.ready().await?;
+    let status = orders.server_status().await?;
+    assert_eq!([&status["engine"], &status["pool"]], ["sled", "rayon"]);
+    assert_eq!(status["threads"], 2);
+    Ok(())
+}
+
 /// Runs the commands of docs/operator.md.
 pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
     let orders = store_with_one_key(&namespace).await?;

@@ -191,6 +191,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_backup_job_meets_a_quota_and_releases_its_pvc", backup_policies::quota_is_met),
         Test::new("a_backup_job_ends_beside_a_sidecar", backup_policies::sidecar_is_ended),
         Test::new("the_commands_of_the_backup_page_work", commands::of_backups).with_limit(PAGE_LIMIT),
+        Test::new("the_commands_of_the_core_choose_engine_and_pool", commands::of_the_core),
         Test::new("the_commands_of_the_operations_page_work", commands::of_operations),
         Test::new("the_commands_of_the_high_availability_page_work", commands::of_high_availability)
             .with_limit(PAGE_LIMIT),
