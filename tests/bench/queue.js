@@ -1,5 +1,5 @@
 // Counts the jobs of Sidekiq, Celery and BullMQ that are lost or repeated under faults: on three members with and
-// without `redeliver`, and on Valkey with Sentinel. Also measures what the setting costs.
+// without `redeliver`, and on Valkey with Sentinel. Also measures what the setting costs, and the pause of a failover.
 //
 //   queue.js JOBS [SCENARIO [SYSTEM]]    scripts/bench-queue runs it, and describes the arguments
 //
@@ -12,6 +12,7 @@ const { workOff } = require("./queues/backlog");
 const { cutOffLeader, freezeLeader, killFollower, killLeader, noFault, restartAll, stopWorkers, vanishWorkers } = require("./queues/faults");
 const { LIBRARIES, countLosses } = require("./queues/losses");
 const { Network } = require("./queues/network");
+const { longestPause } = require("./queues/pause");
 const { HOST, group, print, removeAll, run, whole } = require("./queues/servers");
 const { valkey } = require("./queues/valkey");
 
@@ -20,6 +21,7 @@ const [JOBS, SCENARIO, SYSTEM] = [Number(process.argv[2]), ...process.argv.slice
 const MIN_JOBS = 1000;
 const JOBS_PER_FAULT = 500;
 const RATE_ROUNDS = 3;
+const PAUSE_ROUNDS = 9;
 // Celery is five times slower, so both libraries work for about the same time.
 const RATE_JOBS = { Sidekiq: JOBS, Celery: Math.ceil(JOBS / 5) };
 const SERVICE_PORT = 4300;
@@ -89,9 +91,28 @@ async function printRates() {
   }
 }
 
+async function printPauses() {
+  const rows = [
+    { name: "the leader is killed", system: members, signal: "SIGKILL", pauses: [] },
+    { name: "the leader stops", system: members, signal: "SIGTERM", pauses: [] },
+    { name: "Valkey's primary is killed", system: valkey, signal: "SIGKILL", pauses: [] },
+  ];
+  for (const { system, signal, pauses } of cycle(rows, rows.length * PAUSE_ROUNDS)) {
+    pauses.push(await onEmpty(system, () => longestPause(system, signal)));
+  }
+  print("pause", ["median, ms", "longest, ms"]);
+  for (const { name, pauses } of rows) {
+    pauses.sort((one, other) => one - other);
+    print(`  ${name}`, [pauses[Math.floor(PAUSE_ROUNDS / 2)], pauses.at(-1)].map(Math.round));
+  }
+}
+
+const MEASUREMENTS = { rate: printRates, pause: printPauses };
+
 run(async () => {
   assert(Number.isInteger(JOBS) && JOBS >= MIN_JOBS, `JOBS must be a whole number of at least ${MIN_JOBS}`);
-  assert(SCENARIO === "rate" || chosen(SCENARIOS, SCENARIO).length > 0, `SCENARIO must be one of ${Object.keys(SCENARIOS)},rate`);
+  const choices = { ...SCENARIOS, ...MEASUREMENTS };
+  assert(chosen(choices, SCENARIO).length > 0, `SCENARIO must be one of ${Object.keys(choices)}`);
   assert(chosen(SYSTEMS, SYSTEM).length > 0, `SYSTEM must be one of ${Object.keys(SYSTEMS)}`);
   const network = new Network();
   serve(network);
@@ -100,6 +121,6 @@ run(async () => {
   for (const [title, scenario] of chosen(SCENARIOS, SCENARIO)) {
     if ((await printLosses(network, title, scenario)) > 0 && title !== "vanish") failed.push(title);
   }
-  if (!SCENARIO || SCENARIO === "rate") await printRates();
+  for (const [, measure] of chosen(MEASUREMENTS, SCENARIO)) await measure();
   assert(failed.length === 0, `jobs were lost with redeliver in: ${failed}; faults.log has their histories`);
 });

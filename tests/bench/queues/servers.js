@@ -4,7 +4,7 @@
 
 const { spawn } = require("node:child_process");
 const { once } = require("node:events");
-const { mkdirSync, rmSync } = require("node:fs");
+const { mkdirSync, readdirSync, rmSync } = require("node:fs");
 const { createConnection } = require("node:net");
 const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
@@ -32,12 +32,10 @@ async function kill(port, signal = "SIGKILL") {
   servers.delete(port);
 }
 
-// Kills all servers, and deletes their data.
+// Kills all servers, and deletes their data and that of the servers that were killed before.
 async function removeAll() {
-  for (const port of servers.keys()) {
-    await kill(port);
-    rmSync(`${DIRECTORY}/${port}`, { recursive: true });
-  }
+  for (const port of servers.keys()) await kill(port);
+  for (const port of readdirSync(DIRECTORY).filter(Number)) rmSync(`${DIRECTORY}/${port}`, { recursive: true });
 }
 
 // Repeats `look` until it returns a true value.

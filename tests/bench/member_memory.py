@@ -1,12 +1,10 @@
-"""Measures three members on loopback: how long writes pause when the leader exits, and the memory for a million keys.
+"""Measures the memory for a million keys, on three members and on one server.
 
-    failover.py SERVER DIRECTORY    scripts/bench-replication runs it
+    member_memory.py SERVER DIRECTORY    scripts/bench-replication runs it
 """
 
 import json
-import signal
 import socket
-import statistics
 import subprocess
 import sys
 import time
@@ -16,7 +14,6 @@ from contextlib import closing, contextmanager
 
 SERVER, DIRECTORY = sys.argv[1:]
 MEMBERS = (1, 2, 3)
-FAILOVERS = 50
 KEYS = 1_000_000
 PIPELINE = 500
 TIMEOUT_S = 30
@@ -71,22 +68,6 @@ def set_keys(stream, keys: range) -> bool:
     return all([stream.readline().startswith(b'{"ok"') for _ in keys])
 
 
-def longest_pause_ms(servers: dict[int, subprocess.Popen], how: signal.Signals) -> float:
-    """Stops the leader with a signal while one client writes to a follower, and then restarts the stopped member."""
-    time.sleep(0.3)
-    stopped = leader()
-    with connect(stopped % len(MEMBERS) + 1) as stream:
-        set_keys(stream, range(1))
-        servers[stopped].send_signal(how)
-        times = [time.monotonic()]
-        while len(times) < 10 or servers[stopped].poll() is None:
-            if set_keys(stream, range(1)):
-                times.append(time.monotonic())
-            assert time.monotonic() - times[0] < TIMEOUT_S, "no leader was elected in time"
-    servers[stopped] = start(stopped)
-    return 1000 * max(later - earlier for earlier, later in zip(times, times[1:]))
-
-
 def memory_mib(servers: dict[int, subprocess.Popen], number: int) -> list[int]:
     """Writes the keys, and returns the memory of each process without the page cache."""
     with connect(number) as stream:
@@ -99,9 +80,6 @@ def memory_mib(servers: dict[int, subprocess.Popen], number: int) -> list[int]:
 
 with running({member: start(member) for member in MEMBERS}) as group:
     print(f"MiB with {KEYS} keys, each member: {memory_mib(group, leader())}")
-    for how in (signal.SIGKILL, signal.SIGTERM):
-        pauses = [longest_pause_ms(group, how) for _ in range(FAILOVERS)]
-        print(f"pause after {FAILOVERS} times {how.name}: median {statistics.median(pauses):.0f} ms, longest {max(pauses):.0f} ms")
 with running({4: start(4, is_member=False)}) as alone:
     admin(4, "/readyz")
     print(f"MiB with {KEYS} keys, a server alone: {memory_mib(alone, 4)}")
