@@ -19,7 +19,7 @@ SERVERS = ["inline", "sharedQueue", "rayon", "naive", "Valkey"]
 ROUNDS = 3
 PORT = 4301
 REQUESTS = 100_000
-# The script runs for some tens of milliseconds, and its client then pauses for as long.
+# The script runs for about 200 ms, and its client then pauses for as long.
 SCRIPT = "local sum = 0 for step = 1, 10000000 do sum = sum + step end return 1"
 # Beside the script, each of these clients sends a GET at a fixed rate.
 READERS = 4
