@@ -83,6 +83,8 @@ fn the_reports_hardly_delay_the_first_message_of_a_new_leader() {
 #[test]
 fn a_frozen_member_delays_no_message_and_counts_again_when_it_continues() {
     with_group(3, 3, async |servers, leader| {
+        // Otherwise, a slow fsync of the other two could look like a wait for the frozen member.
+        platform::make_steady();
         let frozen = (leader + 1) % 3;
         subscribe_on_all(servers).await;
         servers.pause(frozen);
