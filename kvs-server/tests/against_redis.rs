@@ -91,14 +91,13 @@ fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
     let mut pair = Pair::start(engine);
     eprintln!("KVS_SEED={seed} repeats these commands");
     let mut generator = Generator::new(subject, seed);
-    let mut compactions = 0.0;
     for life in 0..=KILLS {
         pair.prepare(["HELLO 2", "HELLO 3"][life % 2]);
         for _ in 0..STEPS {
             pair.compare_step(&generator.step());
         }
-        if engine == "kvs" {
-            compactions += pair.server().metric("kvs_compaction_runs_total{result=\"ok\"}");
+        if engine == "kvs" && life == KILLS / 2 {
+            cause_compaction(&mut pair);
         }
         if life < KILLS {
             pair.kill_and_reopen();
@@ -108,9 +107,18 @@ fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
     }
     let directory = pair.finish();
     if subject != Subject::Strings {
-        assert!(engine != "kvs" || compactions > 0.0, "the log was never compacted");
         leaks::assert_none(directory.path(), engine);
     }
+}
+
+/// Adds obsolete records until this server has compacted its log. The commands of some seeds leave too few.
+fn cause_compaction(pair: &mut Pair) {
+    let filler = format!("SET filler {}", "x".repeat(50_000));
+    kvs_testing::until("the log is compacted", || {
+        pair.prepare(&filler);
+        pair.prepare("DEL filler");
+        (pair.server().metric("kvs_compaction_runs_total{result=\"ok\"}") > 0.0).then_some(())
+    });
 }
 
 fn seed_or(default: u64) -> u64 {
@@ -152,9 +160,13 @@ fn random_commands_on_consumer_groups_get_the_replies_of_redis() {
 #[ignore = "slow; make test-long SUITE=slow runs it"]
 fn random_commands_of_many_seeds_get_the_replies_of_redis() {
     for seed in 2..32 {
-        for subject in [Subject::Strings, Subject::Collections, Subject::Groups] {
-            compare_random_commands(subject, "kvs", seed);
-            compare_random_commands(subject, "sled", seed);
-        }
+        // One comparison mostly waits for the disk.
+        std::thread::scope(|scope| {
+            for subject in [Subject::Strings, Subject::Collections, Subject::Groups] {
+                for engine in ["kvs", "sled"] {
+                    scope.spawn(move || compare_random_commands(subject, engine, seed));
+                }
+            }
+        });
     }
 }

@@ -16,11 +16,24 @@ const RESOLUTION: Duration = Duration::from_millis(10);
 /// After any number that is out of range, SORT of Redis 7.0 fails until `errno` is cleared. A cursor clears it.
 pub(super) const CLEAR_ERRNO: &str = "SSCAN missing 0";
 
-/// Redis 7.2 uses only 32 bits of the index of `LSET` in a small list, and so replaces the wrong element.
+/// Whether the command avoids the known faults of Redis.
 pub(super) fn is_comparable(command: &Command) -> bool {
+    !has_long_index(command) && !saturates_from_far_below(command)
+}
+
+/// With `OVERFLOW SAT`, Redis 7.0 sets a signed field to its maximum if the value is near the lowest integer.
+fn saturates_from_far_below(command: &Command) -> bool {
+    let is_far_below = |word: &[u8]| String::from_utf8_lossy(word).parse().is_ok_and(|it: i64| it < i64::MIN / 2);
+    command.called() == "BITFIELD"
+        && command.0.iter().any(|word| word.eq_ignore_ascii_case(b"SAT"))
+        && command.0.windows(4).any(|words| words[0].eq_ignore_ascii_case(b"SET") && is_far_below(&words[3]))
+}
+
+/// Redis 7.2 uses only 32 bits of the index of `LSET` in a small list, and so replaces the wrong element.
+fn has_long_index(command: &Command) -> bool {
     let is_long = |word: &Vec<u8>| str::from_utf8(word).is_ok_and(|it| it.parse::<i64>().is_ok() && it.len() > 9);
     let is_debians = std::env::var_os("KVS_REDIS").is_none();
-    is_debians || command.called() != "LSET" || !command.0.iter().any(is_long)
+    !is_debians && command.called() == "LSET" && command.0.iter().any(is_long)
 }
 
 /// Compares the commands of a test in their order. Several connections may share it, but only one at a time may be in a
