@@ -90,7 +90,7 @@ fn without_empty_variables(command: Command) -> Command {
 /// from an environment variable, the line names the variable instead of the flag.
 #[must_use]
 pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsString>) -> String {
-    let text = error.to_string();
+    let (text, arguments) = (error.to_string(), Vec::from_iter(arguments));
     let paragraphs = text.split("\n\n").map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
     let message = paragraphs.enumerate().filter(|(place, paragraph)| *place == 0 || paragraph.starts_with("tip:"));
     let message = message.map(|(_, paragraph)| paragraph).collect::<Vec<_>>().join("; ");
@@ -99,12 +99,17 @@ pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsStrin
         && let Some(flag) = argument.split(' ').next().and_then(|flag| flag.strip_prefix("--"))
     {
         let is_flag = |word: &str| word.strip_prefix("--").and_then(|word| word.split('=').next()) == Some(flag);
-        if !arguments.into_iter().any(|word| word.to_str().is_some_and(is_flag)) {
+        if !arguments.iter().any(|word| word.to_str().is_some_and(is_flag)) {
             let variable = format!(" in KVS_{}", flag.replace('-', "_").to_uppercase());
             message = message.replace(&format!(" for '{argument}'"), &variable);
         }
     }
-    format!("{message}; see kvs-server --help")
+    // The help of the program does not list the flags of its commands.
+    let program = CommandLine::with_manual();
+    match arguments.iter().take(2).find_map(|word| program.find_subcommand(word)) {
+        Some(command) => format!("{message}; see kvs-server {} --help", command.get_name()),
+        None => format!("{message}; see kvs-server --help"),
+    }
 }
 
 #[cfg(test)]

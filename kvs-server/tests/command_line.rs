@@ -53,6 +53,7 @@ fn invalid_arguments_print_a_one_line_error() {
         (&["--frob"][..], &["'--frob'", "--help"][..]),
         (&["stray"], &["'stray'"]),
         (&["verfy"], &["'verfy'", "'verify'"]),
+        (&["verify", "monday"], &["'monday'", "kvs-server verify --help"]),
         (&["--adr=1"], &["'--addr'"]),
         (&["--addr"], &["--addr <HOST:PORT>"]),
         (&["--addr", "localhost"], &["'localhost'", "--addr <HOST:PORT>"]),

@@ -63,7 +63,7 @@ fn a_part_is_never_taken_for_the_whole_store() {
     expect(here.path(), "restore --from monday --data-dir new", 2, &["[0, 1]", "--shard"]);
     expect(here.path(), "restore --from monday/shard-1 --data-dir new", 2, &["--from monday --shard 1"]);
     expect(here.path(), "restore --from monday/shard-1 --shard 1 --data-dir new", 2, &["--from monday --shard 1"]);
-    expect(here.path(), "restore --from missing --shard 1 --data-dir new", 1, &["holds no backup"]);
+    expect(here.path(), "restore --from missing --shard 1 --data-dir new", 1, &["holds no backup", "does not exist"]);
     expect(here.path(), "dump --data-dir monday", 2, &["several shards"]);
     assert!(!here.path().join("new").exists());
     KvStore::open(here.path().join("monday")).expect_err("a program without shards refuses the directory");

@@ -121,7 +121,7 @@ struct Resolver<'a> {
 impl Resolver<'_> {
     fn resolve(&self, until: Until) -> Result<Point, Refused> {
         if self.catalogue.timelines.is_empty() {
-            return Err(self.missing("there is no archive; check the path"));
+            return Err(self.missing("there is no archive; check the path. A plain backup is restored without a time"));
         }
         let (at, flushes) = match until {
             Until::Time(at) => (self.check_time(at).map(|()| at)?, Vec::new()),

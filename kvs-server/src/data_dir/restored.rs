@@ -280,7 +280,10 @@ impl RestoreRequest<'_> {
         };
         let list = backup.join(LIST_NAME);
         if_exists(checksums::sha256_of(&list)).map_err(failed("cannot read", &list.shown()))?.ok_or_else(|| {
-            let reason = "holds no backup of this engine (no file BACKUP); use the directory that `backup` created";
+            let reason = match directory.exists() {
+                true => "holds no backup of this engine (no file BACKUP); use the directory that `backup` created",
+                false => "holds no backup, because it does not exist; check the path",
+            };
             kvs_engine::Error::WrongFolder { folder: directory.clone(), reason: reason.to_owned() }.into()
         })
     }
