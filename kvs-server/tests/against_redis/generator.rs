@@ -154,7 +154,8 @@ impl Generator {
         let is_watching = self.subject != Subject::Groups && self.one_in(3);
         if is_watching && self.subject == Subject::Collections {
             commands.push(self.fill("WATCH any*"));
-            commands.push(self.command());
+            // Redis does not tell the watchers of a stream about this write.
+            commands.extend(Some(self.command()).filter(|command| command.called() != "XSETID"));
         } else if is_watching {
             commands.push(self.fill("WATCH key*"));
             commands.push(if self.one_in(4) { self.fill("SELECT_valid|UNWATCH") } else { self.command() });

@@ -65,6 +65,8 @@ impl Pair {
         }
         if self.comparison.differences.len() > before {
             self.comparison.differences.truncate(before + 1);
+            eprintln!("the replies differ in this step:");
+            commands.iter().for_each(|command| eprintln!("    {command}"));
             self.prepare("FLUSHALL");
         }
     }
