@@ -21,6 +21,8 @@ const WARNING: &str = "the archive may lack the last writes";
 
 /// Increments a counter until its server closes the connection.
 struct Writer {
+    addr: SocketAddr,
+    key: String,
     acknowledged: Arc<AtomicI64>,
     thread: JoinHandle<()>,
 }
@@ -28,25 +30,34 @@ struct Writer {
 impl Writer {
     fn start(addr: SocketAddr, key: &str) -> Self {
         let acknowledged = Arc::new(AtomicI64::new(0));
-        let record = Arc::clone(&acknowledged);
-        let line = ["INCR".to_owned(), key.to_owned()];
-        let thread = thread::spawn(move || {
-            let mut client = Client::connect(addr);
-            while let Some(reply) = client.try_ask(&line) {
-                if let Reply::Number(value) = reply {
-                    record.store(value, Ordering::SeqCst);
-                }
-                thread::sleep(Duration::from_millis(2));
-            }
-        });
-        let writer = Self { acknowledged, thread };
+        let thread = Self::spawn(addr, key, Arc::clone(&acknowledged));
+        let mut writer = Self { addr, key: key.to_owned(), acknowledged, thread };
         writer.wait_for_writes();
         writer
     }
 
-    fn wait_for_writes(&self) {
+    fn spawn(addr: SocketAddr, key: &str, acknowledged: Arc<AtomicI64>) -> JoinHandle<()> {
+        let line = ["INCR".to_owned(), key.to_owned()];
+        let mut client = Client::connect(addr);
+        thread::spawn(move || {
+            while let Some(reply) = client.try_ask(&line) {
+                if let Reply::Number(value) = reply {
+                    acknowledged.store(value, Ordering::SeqCst);
+                }
+                thread::sleep(Duration::from_millis(2));
+            }
+        })
+    }
+
+    fn wait_for_writes(&mut self) {
         let wanted = self.acknowledged.load(Ordering::SeqCst) + 20;
-        until("the writer makes progress", || (self.acknowledged.load(Ordering::SeqCst) >= wanted).then_some(()));
+        until("the writer makes progress", || {
+            // A member closes its connections during a long election.
+            if self.thread.is_finished() {
+                self.thread = Self::spawn(self.addr, &self.key, Arc::clone(&self.acknowledged));
+            }
+            (self.acknowledged.load(Ordering::SeqCst) >= wanted).then_some(())
+        });
     }
 
     /// The last acknowledged value.
@@ -129,7 +140,7 @@ fn delete_namespace(size: usize) {
     let scene = Scene::new(None);
     let members = scene.archived_group(size);
     let mut archiver = scene.slow_archiver(&members[size - 1]);
-    let writers = start_writers(&members);
+    let mut writers = start_writers(&members);
     kill_process(Pid::from_child(&archiver.0), Signal::TERM).unwrap();
     // The members take writes during their `preStop` hook.
     writers[0].wait_for_writes();
@@ -163,7 +174,7 @@ fn the_archive_has_each_write_after_the_member_of_the_archiver_stops_first() {
     let scene = Scene::new(None);
     let mut members = scene.archived_group(3);
     let _archiver = scene.slow_archiver(&members[2]);
-    let writers = start_writers(&members);
+    let mut writers = start_writers(&members);
     stop(members.split_off(2));
     writers[0].wait_for_writes();
     stop(members);
