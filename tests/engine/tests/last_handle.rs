@@ -72,9 +72,50 @@ fn last_handle_can_be_dropped_during_a_directory_change() {
     for thread in ["kvs-segments", "kvs-compact"] {
         assert!(drop_last_handle_during(thread, "create", false).is_ok(), "{thread}: the write failed");
     }
-    // The commit thread may acknowledge the write before the rename fails. Repeat until the failure comes first.
-    let failure = (0..10).find_map(|_| drop_last_handle_during("kvs-compact", "rename", true).err());
-    assert!(matches!(failure, Some(Error::Poisoned { .. })), "{failure:?}");
+    let result = drop_last_handle_during("kvs-compact", "rename", true);
+    assert!(matches!(result, Err(Error::Poisoned { .. })), "{result:?}");
+}
+
+/// Once it is armed, blocks one thread before its next storage call of one kind.
+struct Gate {
+    thread: &'static str,
+    call: &'static str,
+    is_armed: AtomicBool,
+    is_reached: AtomicBool,
+    is_open: AtomicBool,
+}
+
+impl Gate {
+    fn before(thread: &'static str, call: &'static str) -> Arc<Self> {
+        Arc::new(Self { thread, call, is_armed: false.into(), is_reached: false.into(), is_open: false.into() })
+    }
+
+    /// Blocks until the gate is open if this is the gate's call. Returns whether it is.
+    fn pass(&self, call: &str) -> bool {
+        let is_here = call == self.call && std::thread::current().name() == Some(self.thread);
+        if !is_here || !self.is_armed.swap(false, Ordering::SeqCst) {
+            return false;
+        }
+        self.is_reached.store(true, Ordering::SeqCst);
+        self.wait_until_open();
+        true
+    }
+
+    fn arm(&self) {
+        self.is_armed.store(true, Ordering::SeqCst);
+    }
+
+    fn open(&self) {
+        self.is_open.store(true, Ordering::SeqCst);
+    }
+
+    fn wait_until_reached(&self) {
+        wait_until(&format!("{} is at {}", self.thread, self.call), || self.is_reached.load(Ordering::SeqCst));
+    }
+
+    fn wait_until_open(&self) {
+        wait_until(&format!("{} may {}", self.thread, self.call), || self.is_open.load(Ordering::SeqCst));
+    }
 }
 
 /// Blocks `thread` before its next storage call of the kind `call`, until the completion callback of a write holds the
@@ -83,32 +124,37 @@ fn last_handle_can_be_dropped_during_a_directory_change() {
 fn drop_last_handle_during(thread: &'static str, call: &'static str, fails: bool) -> Result<Outcome, Error> {
     let context = format!("{thread} at {call}");
     let disk = MemoryStorage::new();
-    let armed = Arc::new(AtomicBool::new(false));
-    let (reached, resume) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let change = Gate::before(thread, call);
+    let commit = Gate::before("kvs-commit", "sync");
     let storage = {
-        let (armed, reached, resume) = (Arc::clone(&armed), Arc::clone(&reached), Arc::clone(&resume));
+        let (change, commit) = (Arc::clone(&change), Arc::clone(&commit));
         Hooked::new(&disk, move |name, _| {
-            let is_here = name == call && std::thread::current().name() == Some(thread);
-            if !is_here || !armed.load(Ordering::SeqCst) || reached.swap(true, Ordering::SeqCst) {
-                return Ok(());
-            }
-            wait_until("a completion has the last handle", || resume.load(Ordering::SeqCst));
-            if fails { Err(io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
+            commit.pass(name);
+            if change.pass(name) && fails { Err(io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
         })
     };
     let store = KvStore::open_storage(storage, options()).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments == 2);
-    armed.store(true, Ordering::SeqCst);
+    change.arm();
     // The second value goes into the next segment, and makes the first value reclaimable.
     let large = |byte| vec![byte; LARGE_BYTES];
     store.set("large", large(b'1')).unwrap();
     store.set("large", large(b'2')).unwrap();
-    wait_until(&context, || reached.load(Ordering::SeqCst));
+    change.wait_until_reached();
+
+    if fails {
+        // An earlier write occupies the commit thread, so that the next write is still queued when the call fails.
+        commit.arm();
+        store.submit(set("earlier"), Completion::call(drop));
+        commit.wait_until_reached();
+    }
 
     let (sender, receiver) = mpsc::channel();
-    let (last, copied, is_last) = (store.clone(), disk.clone(), Arc::clone(&resume));
+    let (last, copied, blocked) = (store.clone(), disk.clone(), Arc::clone(&change));
     let on_result = move |result| {
-        wait_until("the test has dropped its own handle", || is_last.load(Ordering::SeqCst));
+        // The test drops its own handle before it opens this gate.
+        blocked.wait_until_open();
+        commit.open();
         drop(last);
         // Take a snapshot of the directory. The snapshot must open with all data, whether or not the close has
         // finished.
@@ -116,7 +162,7 @@ fn drop_last_handle_during(thread: &'static str, call: &'static str, fails: bool
     };
     store.enqueue(set("key"), Completion::call(on_result));
     drop(store);
-    resume.store(true, Ordering::SeqCst);
+    change.open();
 
     let (result, left) = receiver.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
     let found = KvStore::open_storage(Arc::new(left), options()).unwrap();
