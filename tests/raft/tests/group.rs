@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, Result};
 use kvs_raft::{Group, ReplicatedStore, Role};
+use kvs_testing::take_permit;
 use tempfile::TempDir;
 
 /// Returns a loopback IP address that no other test uses, so that no other test can take the port of a stopped member.
@@ -41,6 +42,10 @@ impl Members {
     }
 
     pub(crate) fn new(count: usize) -> Self {
+        if count > 1 {
+            take_permit();
+        }
+
         let host = own_address();
         let addresses = (0..count).map(|number| format!("{host}:{}", 15_000 + number)).collect();
         Self {
@@ -136,6 +141,16 @@ impl Members {
 
     pub(crate) fn store(&self, number: usize) -> &ReplicatedStore {
         self.stores[number].as_ref().unwrap()
+    }
+}
+
+impl Drop for Members {
+    /// A member that is only dropped keeps running, and would take CPU time from all later tests.
+    fn drop(&mut self) {
+        for store in self.stores.iter().flatten() {
+            // Some tests end with a failed member.
+            let _ = store.close();
+        }
     }
 }
 
