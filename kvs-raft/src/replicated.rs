@@ -51,6 +51,8 @@ const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
 const STACK_BYTES: usize = 4 * 1024 * 1024;
 
 /// A handle to this member of a replicated store. It is cheap to clone.
+///
+/// Call [`close`](KvsEngine::close) to stop the member. It keeps running if its handles are only dropped.
 #[derive(Clone)]
 pub struct ReplicatedStore {
     shared: Arc<Shared>,
