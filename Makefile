@@ -1,5 +1,7 @@
 # Each target runs a script in scripts, tests/bin or tests/checks. The comment at the top of the script describes it.
 .PHONY: help run stop images dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive bench-fields bench-pools bench-scrub bench-recovery soak bench-metrics bench-client dashboards screenshot
+# The scripts name this command in their advice.
+export TYPED_COMMAND = $(strip make $(MAKECMDGOALS) $(MAKEOVERRIDES))
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root; MEMBERS=3 starts three members with an archive

@@ -19,6 +19,7 @@ script=$(basename "$0")
 # The command for users, relative to the top of the checkout.
 for self in {scripts,tests/checks,tests/bin}/"$script"; do [ ! -e "$self" ] || break; done
 self+=${*:+ $*}
+self=${TYPED_COMMAND:-$self}
 home=${HOME:-/root}
 # A new root shell does not have the installation directories of the two toolchains in its path.
 PATH="$PATH:$home/.cargo/bin:/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin"
@@ -55,6 +56,7 @@ mkdir -p "$logs"
 export CARGO_TERM_COLOR=never
 
 keep_going=no
+is_interrupted=no
 passed=0
 failed=0
 # The advice if the next step fails, and the last line that the script prints.
@@ -75,13 +77,18 @@ finish() {
   for group in $running $companion; do end_group "$group"; wait "$group" 2>/dev/null; done
   for command in "${exit_commands[@]}"; do eval "$command"; done
   [ $status != 0 ] || outcome=ok
+  [ $is_interrupted = no ] || outcome=interrupted
   [ -n "${KVS_NESTED:-}" ] || printf '%s: %s, %s\n' "$script" "$outcome" "$(clock $SECONDS)"
   [ -z "$final" ] || say "$final"
   exit $status
 }
 interrupted() {
+  local advice="run $self again"
+  is_interrupted=yes
+  # Only root can have started a cluster.
+  [ "$(id -u)" != 0 ] || advice+=", or make down"
   [ ! -t 1 ] || printf '\r\033[K'
-  [ -n "${KVS_NESTED:-}" ] || echo "interrupted; finished steps are kept: run $self again, or make down" >&2
+  [ -n "${KVS_NESTED:-}" ] || echo "interrupted; finished builds are kept: $advice" >&2
   exit 130
 }
 trap finish EXIT
@@ -186,6 +193,7 @@ progress_line() { # log
   line=$(tail -c 400 "$1" | tr '\r' '\n' | grep -v '^ *$' | tail -n 1 | tr -d '\033\t') || true
   case $line in
     *' Compiling '*) line="compiling package $(grep -c '^ *Compiling ' "$1"), ${line#*Compiling }" ;;
+    'test result: '*) line="finished test programs: $(grep -c '^test result: ' "$1")" ;;
     # Go prints its downloads but nothing while it compiles.
     'go: downloading '*) [ $(($(date +%s) - $(stat -c %Y "$1"))) -lt 5 ] || line=compiling ;;
   esac
