@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, Result};
 use kvs_raft::{Group, ReplicatedStore, Role};
-use kvs_testing::take_permit;
+use kvs_testing::{TIMEOUT, take_permit};
 use tempfile::TempDir;
 
 /// Returns a loopback IP address that no other test uses, so that no other test can take the port of a stopped member.
@@ -157,7 +157,7 @@ impl Drop for Members {
 pub(crate) fn wait_for(what: &str, is_done: impl Fn() -> bool) {
     let begin = Instant::now();
     while !is_done() {
-        assert!(begin.elapsed() < Duration::from_secs(30), "timed out: {what}");
+        assert!(begin.elapsed() < TIMEOUT, "timed out: {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -167,7 +167,7 @@ pub(crate) fn retry<T>(mut act: impl FnMut() -> Result<T>) -> T {
     let begin = Instant::now();
     loop {
         match act() {
-            Err(Error::NoLeader | Error::OutcomeUnknown) if begin.elapsed() < Duration::from_secs(20) => {}
+            Err(Error::NoLeader | Error::OutcomeUnknown) if begin.elapsed() < TIMEOUT => {}
             result => return result.unwrap(),
         }
     }
