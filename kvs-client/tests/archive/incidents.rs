@@ -57,6 +57,22 @@ fn many_small_keys_are_found_in_any_database_and_in_a_sample() {
 }
 
 #[test]
+fn keys_with_tiny_values_count_with_their_names_and_records() {
+    let scene = Scene::new(None);
+    let server = Server::start(&scene.path("data"));
+    server.succeed(&format!("set report {}", "x".repeat(10_000)));
+    let mut client = Client::connect(server.addr);
+    for number in 0..200 {
+        assert_eq!(client.run(&format!("SET idempotency:7d4f0c52-93be-4a61-b0d7-{number} 1")), ok());
+    }
+    let largest: Value = serde_json::from_str(&server.print("-o json largest --by-prefix --limit 1")).unwrap();
+    assert_eq!(largest["keys"], 200, "{largest}");
+    let status: Value = serde_json::from_str(&server.print("-o json status")).unwrap();
+    let live_bytes = status["info"]["store"]["liveBytes"].as_u64().expect("the status has the live bytes") - 10_000;
+    assert!(largest["bytes"].as_u64().unwrap().abs_diff(live_bytes) < live_bytes / 10, "{largest} of {live_bytes}");
+}
+
+#[test]
 fn each_member_names_a_slow_script_and_its_client_and_books_no_wait_as_index() {
     const SCRIPT: &str =
         "local sum = 0 for step = 1, 10000000 do sum = sum + step end return redis.call('INCR', 'runs')";

@@ -1,4 +1,4 @@
-//! `largest --by-prefix`: sums up the sizes that `MEMORY USAGE` reports, over all databases.
+//! `largest --by-prefix`: sums up the space that keys take in the log, over all databases.
 //!
 //! The `kvs` engine scans in the order of a keyed hash, so the first keys of a scan are a random sample.
 
@@ -22,6 +22,8 @@ use grouping::Sum;
 const PAGE_KEYS: u32 = 1000;
 /// How much of a key is kept, in bytes.
 const MAX_KEY_BYTES: usize = 128;
+/// The usual size of a record without its key and its value, in bytes. `MEMORY USAGE` counts only the value.
+const RECORD_BYTES: usize = 70;
 
 /// The keys that were measured so far.
 struct Survey<'a> {
@@ -104,8 +106,10 @@ impl Survey<'_> {
             return Err(self.store.refused(text));
         }
         for (Entry { mut key, expires_at_ms, .. }, size) in entries.into_iter().zip(sizes) {
+            let Some(value_bytes) = size.count() else { continue };
+            let bytes = RECORD_BYTES + key.len() + value_bytes;
             key.truncate(MAX_KEY_BYTES);
-            self.keys.extend(size.count().map(|bytes| Sum::of_key(database, key, bytes, expires_at_ms.is_some())));
+            self.keys.push(Sum::of_key(database, key, bytes, expires_at_ms.is_some()));
         }
         Ok(())
     }
