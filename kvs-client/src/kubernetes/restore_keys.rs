@@ -111,9 +111,10 @@ pub(super) async fn run(
              flushed up to 10 s earlier, these keys are from before that flush",
         );
     }
+    restore.check_old_keys(&mut old, &report)?;
     let history = async |words: Vec<String>| reader.run(&history::COMMAND, &data.target, &words).await;
     let undone = restore.find_undone(&mut old, data.point.as_ref(), MAX_CHANGED_KEYS, history).await?;
-    restore.finish(&old, &report, undone).await
+    restore.finish(&old, undone).await
 }
 
 fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags, selection: &Selection) -> Value {

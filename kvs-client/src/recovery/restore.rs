@@ -77,9 +77,10 @@ pub(crate) async fn run(
     restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display()), flushes).await?;
     let mut old = OldKeys::new(&parent)?;
     let report = Scratch::create(&parent)?.export(&source, selection, &old).await?;
+    restore.check_old_keys(&mut old, &report)?;
     let history = async |words: Vec<String>| super::history::read(&flags.from, &words).await;
     let undone = restore.find_undone(&mut old, resolved.as_ref(), MAX_CHANGED_KEYS, history).await?;
-    restore.finish(&old, &report, undone).await
+    restore.finish(&old, undone).await
 }
 
 /// Gives the store's archiver the time to upload the mistake, which may be seconds old.

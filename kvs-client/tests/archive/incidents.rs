@@ -29,6 +29,12 @@ fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes_of_othe
     assert!(plan.text().contains("undoes 62 writes of 60 keys"), "{plan:?}");
     scene.run(&format!("{restore} latest --changed-until {before}")).assert_fails_naming(2, &["not after --until"]);
 
+    let mistaken = |prefix| scene.run(&format!("{restore} {before} --changed-until {} --prefix {prefix}", moment()));
+    for (prefix, advice) in [("cart:*", "`*` is not a wildcard"), ("carts:", "lacks keys with the prefix 'carts:'")] {
+        let refused = mistaken(prefix);
+        assert!(refused.code == Some(1) && refused.errors.contains(advice), "{refused:?}");
+    }
+
     let history = scene.run(&format!("kvs-client history --from TARGET --prefix cart: --since {before}")).errors;
     let (_, command) = history.lines().find_map(|line| line.split_once("14 written: ")).expect(&history);
     let done = scene.succeed(&format!("{} --addr {} --yes", command.replace('\'', ""), server.addr));

@@ -65,14 +65,34 @@ impl KeyRestore<'_> {
         serde_json::from_value(info.get("replication", "archive")?.clone()).ok()
     }
 
-    /// Prints the rest of the plan and, if the user agrees, carries it out.
-    pub(crate) async fn finish(mut self, old: &OldKeys, report: &Report, undone: Undone) -> Result<(), Error> {
-        let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
-        let survey = old.survey(&mut self.session, self.selection, prefix).await?;
+    /// Counts the expired keys in the plan, and refuses a key or a prefix that matches no old key.
+    pub(crate) fn check_old_keys(&self, old: &mut OldKeys, report: &Report) -> Result<(), Error> {
         if let Some(line) = report.expiry_line() {
             self.print(&[line])?;
         }
-        self.check(&survey, report)?;
+        let unmatched = old.unmatched(self.selection)?;
+        let cause = match unmatched.first() {
+            None => return Ok(()),
+            Some(pattern) if pattern.start.contains(&b'*') => {
+                format!("the old data lacks {}; `*` is not a wildcard, so use --prefix without it", describe(pattern))
+            }
+            Some(pattern) => format!(
+                "database {} of the old data lacks {}; {}",
+                self.selection.database,
+                describe(pattern),
+                report.explain_lack(unmatched.len() < self.selection.patterns.len())
+            ),
+        };
+        Err(Error::Condition(format!("nothing was restored: {cause}")))
+    }
+
+    /// Prints the rest of the plan and, if the user agrees, carries it out.
+    pub(crate) async fn finish(mut self, old: &OldKeys, undone: Undone) -> Result<(), Error> {
+        let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
+        let survey = old.survey(&mut self.session, self.selection, prefix).await?;
+        if survey.existing == survey.keys && !self.flags.replace {
+            return Err(Error::Condition(format!("nothing was restored: {}", self.about_kept(survey.existing))));
+        }
         let can_undo = self.archive().await.is_some_and(|archive| archive.fault(time::now()).is_none());
         let has_shards = shards::status(&mut self.session).await?.is_some();
         self.print(&[self.lines(&survey, can_undo, has_shards), undone.lines].concat())?;
@@ -105,24 +125,6 @@ impl KeyRestore<'_> {
         (object["restored"], object["kept"], object["undo"], object["done"]) =
             (json!(restored), json!(kept), json!(undo), json!(true));
         self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)
-    }
-
-    /// Refuses a restore that would not give the user what the flags ask for.
-    fn check(&self, survey: &Survey, report: &Report) -> Result<(), Error> {
-        let cause = match survey.unmatched.first().filter(|_| self.flags.changed_until.is_none()) {
-            Some(pattern) if pattern.start.contains(&b'*') => {
-                format!("the old data lacks {}; `*` is not a wildcard, so use --prefix without it", describe(pattern))
-            }
-            Some(pattern) => format!(
-                "database {} of the old data lacks {}; {}",
-                self.selection.database,
-                describe(pattern),
-                report.explain_lack(survey.keys > 0)
-            ),
-            None if survey.existing == survey.keys && !self.flags.replace => self.about_kept(survey.existing),
-            None => return Ok(()),
-        };
-        Err(Error::Condition(format!("nothing was restored: {cause}")))
     }
 
     fn about_kept(&self, count: u64) -> String {

@@ -63,8 +63,6 @@ pub(crate) struct Survey {
     pub(crate) changes_slots: bool,
     /// The first keys, each with whether its new name exists.
     pub(crate) examples: Vec<(Described, bool)>,
-    /// The patterns that match no key.
-    pub(crate) unmatched: Vec<Pattern>,
 }
 
 impl OldKeys {
@@ -75,6 +73,23 @@ impl OldKeys {
     /// A handle that appends lines.
     pub(crate) fn file(&self) -> Result<File, Error> {
         self.0.try_clone().map_err(Error::Runtime)
+    }
+
+    /// The patterns that match no key.
+    pub(crate) fn unmatched(&mut self, selection: &Selection) -> Result<Vec<Pattern>, Error> {
+        let mut search = || {
+            self.0.rewind()?;
+            let (mut lines, mut patterns) = (BufReader::new(&self.0).split(b'\n'), selection.patterns.clone());
+            while !patterns.is_empty()
+                && let Some(line) = lines.next()
+            {
+                if let Some(key) = serde_json::from_slice::<Name>(&line?)?.into_key() {
+                    patterns.retain(|pattern| !pattern.matches(&key));
+                }
+            }
+            Ok(patterns)
+        };
+        search().map_err(|error| cannot_read(NAME, &error))
     }
 
     /// Passes each key once to `is_kept`, and drops the others. The kept lines move to the front of the file.
@@ -115,12 +130,11 @@ impl OldKeys {
     ) -> Result<Survey, Error> {
         let (queue, mut batches) = queue::new(Expected::Anything);
         let compare = async {
-            let (mut survey, mut elements) = (Survey { unmatched: selection.patterns.clone(), ..Survey::default() }, 0);
+            let (mut survey, mut elements) = (Survey::default(), 0);
             while let Some(batch) = batches.next().await {
                 let (mut names, mut examples) = (Vec::new(), Vec::new());
                 for (key, kind, size) in completed(batch, &mut elements) {
                     let name = [prefix, &key].concat();
-                    survey.unmatched.retain(|pattern| !pattern.matches(&key));
                     survey.changes_slots |= slot_of(&name) != slot_of(&key);
                     examples.extend(
                         (survey.examples.len() + examples.len() < MAX_EXAMPLES).then(|| (name.clone(), kind, size)),
