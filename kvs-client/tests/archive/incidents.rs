@@ -41,6 +41,7 @@ fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes_of_othe
     for words in ["14 selected keys changed", "1 of them are new", "undoes 2 writes of 2 keys", "restored 13 keys"] {
         assert!(done.contains(words), "{done}");
     }
+    assert!(done.contains("  cart:187 (1 write)\n") && done.contains("  cart:188 (1 write)\n"), "{done}");
     let values = server.print("scan cart: --values");
     assert_eq!(["old", "good", "damaged"].map(|value| values.matches(value).count()), [153, 47, 1]);
 }

@@ -14,9 +14,13 @@ use super::plan::{KeyRestore, Undone};
 use crate::connection::retry::Retry;
 use crate::connection::shards;
 use crate::error::Error;
+use crate::escape::excerpt;
 use crate::recovery::archive::entries_after;
 use crate::recovery::backup::archived::Resolved;
 use crate::transfer::import::OldKeys;
+
+/// The plan names this many of the keys that lose later writes.
+const MAX_NAMED_KEYS: usize = 20;
 
 impl KeyRestore<'_> {
     /// Refuses two times in the wrong order, before the slow part begins.
@@ -79,11 +83,16 @@ impl KeyRestore<'_> {
 
     fn select_and_count(&self, old: &mut OldKeys, mut later: LaterWrites) -> Result<Undone, Error> {
         let (zone, changed, end_ms) = (Zone::local(), later.keys(), self.flags.changed_until);
-        let (mut keys, mut writes) = (0, 0);
+        let (mut keys, mut writes, mut named) = (0, 0, Vec::new());
         old.retain(|key| {
             let found = later.take(key);
-            keys += u64::from(found > Some(0));
-            writes += found.unwrap_or(0);
+            if let Some(own @ 1..) = found {
+                keys += 1;
+                writes += own;
+                if named.len() < MAX_NAMED_KEYS {
+                    named.push(format!("  {} ({})", excerpt(key), counted(own, "write")));
+                }
+            }
             found.is_some() || end_ms.is_none()
         })?;
         let mut lines = Vec::new();
@@ -115,6 +124,14 @@ impl KeyRestore<'_> {
             ),
             None => format!("later writes: undoes {count}"),
         });
+        let unnamed = keys - named.len() as u64;
+        lines.extend(named);
+        lines.extend((unnamed > 0).then(|| format!("  and {unnamed} more")));
+        if writes > 0 {
+            lines.push(
+                "note: writes of one key that were committed together, as in a pipeline, count as one".to_owned(),
+            );
+        }
         Ok(Undone { lines, writes: Some(writes) })
     }
 }
