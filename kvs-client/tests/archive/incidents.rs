@@ -99,6 +99,7 @@ fn each_member_names_a_slow_script_and_its_client_and_books_no_wait_as_index() {
     for member in &members {
         let cause = format!("cause: eval {} ran 1 time", loaded.text().trim());
         let text = until_slowly("the cause", || Some(member.print("status --slow")).filter(|it| it.contains(&cause)));
+        assert!(text.contains(" ago), from 127.0.0.1:"), "{text}");
         assert!(text.contains(&format!("named reports, through {}", group.peer(follower))), "{text}");
     }
     let script = requests(&members[0]).into_iter().find(|request| request["command"] == "eval").unwrap();

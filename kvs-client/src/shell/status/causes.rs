@@ -5,11 +5,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use kvs_objects::archive::changes::counted;
+use kvs_objects::archive::time::now;
 use kvs_protocol::slow::{LongRun, SlowClient, SlowReport};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::format::{at, time};
+use crate::arguments::time_left;
 
 /// The number of causes that are named.
 const MAX_CAUSES: usize = 3;
@@ -89,8 +91,8 @@ impl Cause {
         let SlowClient { address, name, token_name } = &self.client;
         let what = self.script.iter().fold(self.command.clone(), |command, script| format!("{command} {script}"));
         let (count, longest) = (counted(self.count, "time"), time(Some(self.longest_us as f64 / 1e6)));
-        let mut text =
-            format!("cause: {what} ran {count} for up to {longest}, last at {}", at(&self.last_at_ms.into()));
+        let (last, age) = (at(&self.last_at_ms.into()), time_left(now().saturating_sub(self.last_at_ms)));
+        let mut text = format!("cause: {what} ran {count} for up to {longest}, last at {last} ({age} ago)");
         text.extend(address.map(|address| format!(", from {address}")));
         text.extend((!name.is_empty()).then(|| format!(", named {name}")));
         text.extend(token_name.iter().map(|token| format!(", with the token {token}")));
