@@ -226,8 +226,9 @@ fn advice_of(error: &WireError) -> &'static str {
         ErrorCode::Forbidden if Refusal::Database.is_quoted_in(&error.message) => {
             "; --db selects a database, and a backup needs all of them"
         }
-        ErrorCode::Forbidden if Refusal::Flush.is_quoted_in(&error.message) => "",
-        ErrorCode::Forbidden => "; use a token or a certificate with a higher role",
+        ErrorCode::Forbidden if Refusal::Role.is_quoted_in(&error.message) => {
+            "; use a token or a certificate with a higher role"
+        }
         ErrorCode::ShuttingDown => "; try again when it is back",
         _ => "",
     }
@@ -261,6 +262,7 @@ mod tests {
     fn every_error_names_cause_place_and_next_step() {
         let (place, cause) = (|| "here".to_owned(), || io::Error::other("a cause"));
         let refused = |code| Error::Refused { place: place(), error: WireError::new(code, "a cause") };
+        let of_role = WireError::new(ErrorCode::Forbidden, Refusal::Role.message("a cause"));
         for (error, cause, place, next) in [
             (cannot_read("here", &cause()), "a cause", "here", "check its name"),
             (cannot_write("here", &cause()), "a cause", "here", "check its directory"),
@@ -279,7 +281,7 @@ mod tests {
                 "do this",
             ),
             (refused(ErrorCode::Unauthenticated), "a cause", "here", "--token-file"),
-            (refused(ErrorCode::Forbidden), "a cause", "here", "role"),
+            (Error::Refused { place: place(), error: of_role }, "a cause", "here", "higher role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
             (Error::Compacted { place: place() }, "too old", "here", "scan"),
             (Error::SlotsMoved { place: place() }, "another shard", "here", "try again"),

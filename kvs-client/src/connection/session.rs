@@ -395,7 +395,8 @@ impl Session {
 
     /// Opens a new connection within `limit`, in either protocol. `idempotency` describes the first request.
     pub(crate) async fn connect<C: Protocol>(&mut self, idempotency: Idempotency, limit: Duration) -> Result<C, Error> {
-        let (place, advice) = (self.target_name(), "check the address and the network");
+        let (place, advice) =
+            (self.target_name(), "the server may be busy; otherwise check the address and the network");
         let connecting = async {
             match &mut self.target {
                 Target::Address { address, options } => {

@@ -80,6 +80,15 @@ fn keys_with_tiny_values_count_with_their_names_and_records() {
 }
 
 #[test]
+fn a_flush_that_no_client_may_send_gets_no_advice_about_roles() {
+    let scene = Scene::new(None);
+    let server = Server::start_with(&scene.path("data"), &["--allow-flush", "false"]);
+    let refused = server.run(["clear", "--prefix", "cart:", "--yes"]);
+    let line = refused.assert_fails(4);
+    assert!(line.contains("allowFlush") && !line.contains("role"), "{line}");
+}
+
+#[test]
 fn each_member_names_a_slow_script_and_its_client_and_books_no_wait_as_index() {
     const SCRIPT: &str =
         "local sum = 0 for step = 1, 10000000 do sum = sum + step end return redis.call('INCR', 'runs')";
