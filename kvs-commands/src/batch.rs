@@ -203,7 +203,7 @@ impl Batch {
     fn has_conflict(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<bool> {
         let mut stamps = self.stamps.iter().flatten();
         for (key, version) in self.watched.iter().flatten() {
-            let is_written = stamps.next().is_some_and(|stamp| draft.stamps.is_written_since(key, *stamp));
+            let is_written = stamps.next().is_some_and(|stamp| draft.stamps.may_be_written_since(key, *stamp));
             // Read the key in any case, so that the reply waits until the conflicting write is durable.
             if trimmed_version(draft, key)? != *version || is_written {
                 return Ok(true);

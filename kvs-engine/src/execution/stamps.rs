@@ -1,12 +1,12 @@
 //! `Stamps` records when watched keys were last written, so that `EXEC` notices a write that has restored an old value.
 //! A *stamp* is a number that grows with each such write. `WATCH` gets the current stamp, and `EXEC` looks for a later one.
 //!
-//! The records are only in memory, on the server that runs the rounds. `EXEC` also compares values, which is all that
-//! remains after a record has ended.
+//! The records are only in memory, on the server that runs the rounds. `EXEC` also compares values, for the keys that
+//! have expired or were flushed.
 //!
 //! Invariants:
 //! * a write is recorded only if its request and its round are kept, and before its key is unlocked;
-//! * a missing record, or a stamp from another server or term, never reports a write.
+//! * a missing record, or a stamp from another server or term, always reports a write.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -19,7 +19,7 @@ use crate::system::sync::Lock as _;
 /// The maximum number of records in each of the two generations. Together they take about 6 MB.
 const GENERATION_RECORDS: usize = 100_000;
 
-/// A stamp after which no write is ever reported.
+/// The stamp of a store that records no writes. `EXEC` then only compares values.
 pub const NO_STAMP: u64 = 0;
 
 /// A keyed hash of 64 bits, so that the size of a record does not depend on its key.
@@ -35,25 +35,32 @@ pub struct Stamps {
     records: Mutex<Records>,
 }
 
-/// The stamp of the last write of each watched key; [`NO_STAMP`] if there was none.
+/// The stamp of the last write of each watched key. The creation of a record counts as a write.
 struct Records {
     young: BTreeMap<KeyHash, u64>,
     old: BTreeMap<KeyHash, u64>,
     /// A random number, so that the stamps of other servers and terms lie outside of `first..=latest`.
     first: u64,
     latest: u64,
+    /// Whether a full generation has aged since the last call of [`Stamps::age`].
+    has_aged_early: bool,
 }
 
 impl Default for Records {
     fn default() -> Self {
         let first = RandomState::new().hash_one(()) / 2 + 1;
-        Self { young: BTreeMap::new(), old: BTreeMap::new(), first, latest: first }
+        Self { young: BTreeMap::new(), old: BTreeMap::new(), first, latest: first, has_aged_early: false }
     }
 }
 
 impl Records {
     fn find(&mut self, hash: KeyHash) -> Option<&mut u64> {
         self.young.get_mut(&hash).or_else(|| self.old.get_mut(&hash))
+    }
+
+    fn next_stamp(&mut self) -> u64 {
+        self.latest += 1;
+        self.latest
     }
 
     fn age(&mut self) {
@@ -66,10 +73,12 @@ impl Stamps {
     pub fn watch(&self, key: &[u8]) -> u64 {
         let hash = self.hasher.hash_one(key);
         let mut records = self.records.locked();
-        let last_write = records.find(hash).map_or(NO_STAMP, |stamp| *stamp);
+        // An earlier record of the key may have ended, and so missed a write.
+        let last_write = records.find(hash).copied().unwrap_or_else(|| records.next_stamp());
 
-        if records.young.len() >= GENERATION_RECORDS {
+        if records.young.len() >= GENERATION_RECORDS && !records.young.contains_key(&hash) {
             records.age();
+            records.has_aged_early = true;
         }
         records.young.insert(hash, last_write);
         self.has_records.store(true, Ordering::SeqCst);
@@ -79,7 +88,10 @@ impl Stamps {
     /// Ends the records of the keys that were last watched before the previous call.
     pub fn age(&self) {
         let mut records = self.records.locked();
-        records.age();
+        // After an early aging, the old generation has keys that were watched a moment ago.
+        if !take(&mut records.has_aged_early) {
+            records.age();
+        }
         self.has_records.store(!records.old.is_empty(), Ordering::SeqCst);
     }
 
@@ -125,14 +137,16 @@ impl DraftStamps {
         self.shared.as_ref().map_or(NO_STAMP, |shared| shared.watch(key))
     }
 
-    /// Whether an earlier request has written a key after it was watched with this stamp.
+    /// Whether an earlier request may have written a key after it was watched with this stamp.
     #[must_use]
-    pub fn is_written_since(&self, key: &[u8], stamp: u64) -> bool {
-        let Some(shared) = &self.shared else { return false };
+    pub fn may_be_written_since(&self, key: &[u8], stamp: u64) -> bool {
+        let Some(shared) = self.shared.as_ref().filter(|_| stamp != NO_STAMP) else { return false };
         let hash = shared.hasher.hash_one(key);
         let mut records = shared.records.locked();
-        let last_write = self.kept.get(&hash).copied().or_else(|| records.find(hash).copied());
-        (records.first..last_write.unwrap_or(NO_STAMP)).contains(&stamp)
+        let Some(recorded) = records.find(hash).copied() else { return true };
+
+        let last_write = self.kept.get(&hash).map_or(recorded, |kept| recorded.max(*kept));
+        !(last_write..=records.latest).contains(&stamp)
     }
 
     /// Stores the writes of the kept requests in the records.
@@ -143,7 +157,7 @@ impl DraftStamps {
         for (hash, stamp) in self.kept {
             let is_of_this_term = (records.first..=records.latest).contains(&stamp);
             if is_of_this_term && let Some(last_write) = records.find(hash) {
-                *last_write = stamp;
+                *last_write = stamp.max(*last_write);
             }
         }
     }
@@ -172,9 +186,9 @@ impl DraftStamps {
     pub(crate) fn keep_request(&mut self) {
         let Some(shared) = self.shared.as_ref().filter(|_| !self.running.is_empty()) else { return };
         let mut records = shared.records.locked();
-        records.latest += 1;
+        let stamp = records.next_stamp();
         for hash in take(&mut self.running).into_keys() {
-            self.kept.insert(hash, records.latest);
+            self.kept.insert(hash, stamp);
         }
     }
 }
@@ -199,17 +213,17 @@ mod tests {
         let stamps = Arc::<Stamps>::default();
         let before = stamps.watch(b"key");
         let discarded = write(&stamps, b"key");
-        assert!(discarded.is_written_since(b"key", before));
-        assert!(!draft_of(&stamps).is_written_since(b"key", before));
+        assert!(discarded.may_be_written_since(b"key", before));
+        assert!(!draft_of(&stamps).may_be_written_since(b"key", before));
 
         let kept = write(&stamps, b"key");
         let after = kept.watch(b"key");
         kept.commit();
-        assert_eq!([before, after].map(|stamp| draft_of(&stamps).is_written_since(b"key", stamp)), [true, false]);
+        assert_eq!([before, after].map(|stamp| draft_of(&stamps).may_be_written_since(b"key", stamp)), [true, false]);
     }
 
     #[test]
-    fn a_stamp_of_another_term_reports_no_write() {
+    fn a_stamp_of_another_term_always_reports_a_write() {
         let stamps = Arc::<Stamps>::default();
         for _ in 0..20 {
             let former = stamps.watch(b"key");
@@ -217,8 +231,8 @@ mod tests {
             stamps.clear();
             let current = stamps.watch(b"key");
             late.commit();
-            assert!(!draft_of(&stamps).is_written_since(b"key", current));
-            assert!(!write(&stamps, b"key").is_written_since(b"key", former));
+            assert!(!draft_of(&stamps).may_be_written_since(b"key", current));
+            assert!(draft_of(&stamps).may_be_written_since(b"key", former));
         }
     }
 
@@ -234,10 +248,34 @@ mod tests {
         stamps.watch(b"again");
         stamps.age();
         assert!(!stamps.is_watched(b"once"));
-        assert!(draft_of(&stamps).is_written_since(b"again", first));
+        assert!(draft_of(&stamps).may_be_written_since(b"again", first));
 
         stamps.age();
         assert!(!stamps.has_records.load(Ordering::SeqCst));
+    }
+
+    #[test]
+    fn an_ended_record_reports_a_write_also_after_another_watch() {
+        let stamps = Arc::<Stamps>::default();
+        let first = stamps.watch(b"key");
+        stamps.age();
+        stamps.age();
+        assert!(draft_of(&stamps).may_be_written_since(b"key", first));
+
+        let second = stamps.watch(b"key");
+        assert_eq!([first, second].map(|stamp| draft_of(&stamps).may_be_written_since(b"key", stamp)), [true, false]);
+    }
+
+    #[test]
+    fn a_full_generation_does_not_shorten_the_time_of_a_record() {
+        let stamps = Stamps::default();
+        for key in (1..GENERATION_RECORDS).map(usize::to_le_bytes) {
+            stamps.watch(&key);
+        }
+        stamps.watch(b"last of its generation");
+        stamps.watch(b"first of the next");
+        stamps.age();
+        assert!(stamps.is_watched(b"last of its generation"));
     }
 
     #[test]

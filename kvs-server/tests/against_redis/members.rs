@@ -274,7 +274,7 @@ impl Run {
         self.compare_with_id(admin, line, ids);
     }
 
-    /// After a failover, `WATCH` compares values, so each write stores a new one.
+    /// A failover aborts each open watch, where Redis would close the connection. So the leader dies before `WATCH`.
     fn watch(&mut self) {
         let [watcher, writer] = self.two_clients();
         let access = |run: &mut Self| {
@@ -283,8 +283,8 @@ impl Run {
             run.compare(writer, &command);
         };
         access(self);
-        self.compare_line(watcher, "WATCH watched watched:list");
         self.kill_doomed_leader(writer);
+        self.compare_line(watcher, "WATCH watched watched:list");
         access(self);
         for line in ["MULTI", "GET watched", "INCR transactions", "EXEC"] {
             self.compare_line(watcher, line);

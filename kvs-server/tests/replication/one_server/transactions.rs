@@ -125,20 +125,21 @@ fn nothing_commits_unguarded_after_a_refused_watch() {
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
-fn a_new_leader_compares_the_values_of_watched_keys() {
+fn a_new_leader_aborts_the_transactions_whose_watch_it_has_not_seen() {
     let members = Members::start();
     members.wait_until_connected();
     let [leader, follower, _] = members.by_role();
-    let mut watchers = ["WATCH changed", "WATCH unchanged"].map(|line| {
-        let mut watcher = Client::connect(members.addrs[follower]);
-        assert_eq!(watcher.run(line), ok());
-        watcher
-    });
+    let mut watcher = Client::connect(members.addrs[follower]);
+    assert_eq!(watcher.run("WATCH k"), ok());
 
-    command(&members, follower, &["SET", "changed", "v"]);
+    command(&members, follower, &["SET", "k", "v"]);
+    command(&members, follower, &["DEL", "k"]);
     members.take(leader).stop();
-    command(&members, follower, &["WATCH", "changed", "unchanged"]);
-    assert_eq!(watchers.each_mut().map(commits), [false, true]);
+    command(&members, follower, &["WATCH", "k"]);
+    assert!(!commits(&mut watcher));
+
+    assert_eq!(watcher.run("WATCH k"), ok());
+    assert!(commits(&mut watcher), "the client's next attempt succeeds");
 }
 
 #[test]
