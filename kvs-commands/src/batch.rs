@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Attempt, Conversion, Error, Hold, Operation, Outcome, Program};
+use kvs_engine::{Attempt, Conversion, Hold, Operation, Outcome, Program};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -26,7 +26,6 @@ use crate::draft::Draft;
 use crate::encoding::{to_outcome, unwrap, wrap, write_value};
 use crate::holds::take;
 use crate::host::Host;
-use crate::limits::MAX_REPLY_BYTES;
 use crate::long_runs;
 use crate::lua::{Script, Scripts};
 
@@ -80,11 +79,10 @@ impl Batch {
         Self { stamps, ..Self::new(vec![Step::Command(command)], None, version, scripts) }
     }
 
-    /// A batch that removes some keys of a database for a flush, so without the notification `del`.
+    /// A batch by which a leader of 0.9.0 removes some keys of a database for a flush, so without the notification `del`.
     #[must_use]
-    pub fn of_flush(database: u8, keys: &[Vec<u8>], scripts: Arc<Scripts>) -> Self {
-        let words: Vec<&[u8]> =
-            [FLUSH_KEYS.name.as_bytes()].into_iter().chain(keys.iter().map(Vec::as_slice)).collect();
+    pub fn of_flush(database: u8, keys: &[&[u8]], scripts: Arc<Scripts>) -> Self {
+        let words = [&[FLUSH_KEYS.name.as_bytes()], keys].concat();
         Self::of_command(Command::new(FLUSH_KEYS, database, &words), Version::Two, scripts)
     }
 
@@ -132,7 +130,7 @@ impl Batch {
                 return Step::Command(command);
             }
             let mut reply = Vec::new();
-            let result = check_reply(reply_bytes, &scripts).and_then(|()| command.run(host));
+            let result = Failure::check_reply(reply_bytes, scripts.program_limits()).and_then(|()| command.run(host));
             write_value(&mut reply, &result.unwrap_or_else(Value::Error), version);
             reply_bytes += reply.len();
             Step::Reply(reply)
@@ -199,7 +197,7 @@ impl Batch {
         self.steps.iter().filter_map(Step::command)
     }
 
-    /// Whether a watched key has been written, or has expired.
+    /// Whether a watched key may have been written, or has expired.
     fn has_conflict(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<bool> {
         let mut stamps = self.stamps.iter().flatten();
         for (key, version) in self.watched.iter().flatten() {
@@ -216,7 +214,7 @@ impl Batch {
         let mut reply = Vec::new();
         write_array(&mut reply, self.steps.len());
         for step in &self.steps {
-            check_reply(reply.len(), &self.scripts)?;
+            Failure::check_reply(reply.len(), self.scripts.program_limits())?;
             match step {
                 Step::Reply(known) => reply.extend_from_slice(known),
                 Step::Command(command) => match command.run_naming_limits(draft) {
@@ -255,16 +253,6 @@ fn script_of(command: &Command) -> Option<String> {
 
 fn discarded(Failure { code, text }: Failure) -> Failure {
     Failure { code, text: format!("EXECABORT Transaction discarded because of: {}", text.trim_start_matches("ERR ")) }
-}
-
-fn check_reply(bytes: usize, scripts: &Scripts) -> Result<()> {
-    match scripts.program_limits().result_bytes {
-        _ if bytes > MAX_REPLY_BYTES => Err(Failure::reply_too_large()),
-        limit_bytes if bytes > limit_bytes => {
-            Err(Error::TooLarge { what: "reply in memory", bytes, limit_bytes }.into())
-        }
-        _ => Ok(()),
-    }
 }
 
 impl Program for Batch {

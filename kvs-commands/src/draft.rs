@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_FIELDS};
 use kvs_engine::database::{DatabaseStats, OWN, is_internal, split, stored_key};
+use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::{
     Action, ChangedKey, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _, WRONG_TYPE,
 };
@@ -125,6 +126,15 @@ impl<'a, 's> Draft<'a, 's> {
         self.keys.stamps.watch(key.stored())
     }
 
+    pub(crate) fn flushes(&mut self) -> &mut DraftFlushes {
+        &mut self.keys.flushes
+    }
+
+    /// See [`kvs_engine::Draft::sweep`].
+    pub(crate) fn sweep(&mut self, key: &Key) -> Result<()> {
+        Ok(self.keys.sweep(key.stored())?)
+    }
+
     /// See [`kvs_engine::Draft::touch`].
     pub(crate) fn touch(&mut self, key: &Key) {
         self.keys.touch(key.stored());
@@ -185,7 +195,7 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(existing)
     }
 
-    /// The number of keys in a database; `None` if the engine has no index, and must [read them](Self::measure_database).
+    /// The number of keys in a database; `None` if the caller must [read them](Self::measure_database).
     pub(crate) fn count_keys(&mut self, database: u8) -> Result<Option<u64>> {
         Ok(self.keys.count_keys(database)?)
     }

@@ -1,11 +1,10 @@
 //! Defines `Host`, through which a command reaches its connection and its server. Commands that concern all keys use it
-//! too, because they are not atomic and need no draft.
+//! too, because they may take long, and a draft would keep other requests waiting.
 
 use std::sync::Arc;
 
 use kvs_engine::database::DatabaseStats;
-use kvs_engine::{Completion, Kind};
-use kvs_protocol::resp::Pattern;
+use kvs_engine::{Completion, Kind, Listing};
 use kvs_protocol::{Token, WireError};
 
 use crate::channels::Channels;
@@ -53,23 +52,18 @@ pub trait Host {
     fn unblock(&self, number: u64, with_error: bool) -> bool;
     /// One page of at most `count` keys with a prefix. The first and the last cursor are 0.
     fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError>;
-    /// Passes each key that matches to `visit`, until `visit` returns `false`.
-    fn visit_keys(
-        &self,
-        database: u8,
-        pattern: &Pattern,
-        visit: &mut dyn FnMut(Vec<u8>) -> bool,
-    ) -> Result<(), WireError>;
+    /// Passes each key of a scan to `visit`, until `visit` returns `false`.
+    fn visit_keys(&self, database: u8, visit: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<(), WireError>;
+    /// See [`KvsEngine::list_at_once`](kvs_engine::KvsEngine::list_at_once).
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>, WireError>;
     /// The memory that a reply may take before it is encoded, in bytes.
     fn reply_memory_bytes(&self) -> usize {
         usize::MAX
     }
     /// The number of keys in a database.
     fn count(&self, database: u8) -> Result<u64, WireError>;
-    /// Removes the keys of a database that match; returns their number.
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError>;
-    /// Removes the keys of all databases.
-    fn clear_all(&self) -> Result<(), WireError>;
+    /// Removes the keys of a database; `None` stands for all databases.
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError>;
     /// The sections of `INFO`, except `keyspace`.
     fn info(&self) -> Vec<Section>;
     /// The statistics of the databases; `None` if they would take long and `may_block` is not set.

@@ -4,7 +4,7 @@
 //! * a connection's [`Session`] finds the row for the words, and returns a [`Request`];
 //! * a command about keys becomes a [`Batch`], which the engine runs atomically on a draft. A command about the
 //!   connection or the server runs with a [`Host`];
-//! * the function returns a `Value`, which is encoded at once. [`Replies`] writes it to the connection.
+//! * the function returns a `Value`, which is encoded at once. Its [`Format`] writes it to the connection.
 //!
 //! The row also determines the checks of arguments and roles, the locks, the metric label and the reply of `COMMAND`.
 //! [`Channels`] delivers published messages, and a [`Wait`] makes the server try a blocking command again.
@@ -27,6 +27,7 @@ mod draft;
 mod encoding;
 mod errors;
 mod events;
+mod flush_step;
 mod geohash;
 #[doc(hidden)]
 pub mod holds;
@@ -77,6 +78,7 @@ pub use command::Command;
 pub use depth::{Depth, GroupDepth};
 pub use encoding::to_outcome;
 pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
+pub use flush_step::{FlushReply, FlushStep};
 pub use host::{Host, KeyPage, Section, SlowEntry};
 pub use label::Label;
 pub use lua::Scripts;
@@ -84,7 +86,7 @@ pub use lua::Scripts;
 pub use lua::fuzzing;
 #[doc(hidden)]
 pub use registrations::{Registration, Registrations};
-pub use replies::{Format, Replies};
+pub use replies::Format;
 #[doc(hidden)]
 pub use report::{Report, Reporter};
 pub use row::Row;

@@ -7,11 +7,6 @@ pub const MAX_OPTIONS: usize = 1024;
 pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum size of the reply to KEYS, in bytes. It is that of any reply.
 pub const KEYS_BYTES: usize = MAX_REPLY_BYTES;
-/// MGET, EXISTS and DEL with more keys run one key at a time, so that other clients are served meanwhile.
-pub const MAX_ATOMIC_KEYS: usize = 10_000;
-/// MGET of larger values, in bytes, runs one key at a time, so that the reply is never held in memory as a whole. A
-/// memory limit can lower this size.
-pub const MAX_ATOMIC_VALUE_BYTES: usize = MAX_REPLY_BYTES;
 /// A consumer gets or claims at most this many entries of a stream at once, because each is a write.
 pub const MAX_DELIVERED_ENTRIES: u64 = 10_000;
 /// The longest name of a connection, in bytes.

@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use kvs_engine::Outcome;
 use kvs_protocol::resp::Version;
 
 use crate::batch::Batch;
 use crate::command::Command;
-use crate::encoding::to_outcome;
 use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
 use crate::holds::{Queue, Receipt};
 use crate::lua::Scripts;
 use crate::table;
-use crate::table::messages::{NOTE, WANTS_REMOVALS};
-use crate::value::Value;
+use crate::table::messages::NOTE;
 
 impl Batch {
     /// A batch that only publishes a note. A leader of an older version replies with an error.
@@ -22,15 +19,6 @@ impl Batch {
     pub fn of_note(channel: &[u8], payload: &[u8]) -> Self {
         let command = Command::new(NOTE, 0, &[NOTE.name.as_bytes(), channel, payload]);
         Self::of_command(command, Version::Two, Arc::default())
-    }
-
-    /// A batch that asks whether a subscriber may wait for the notification `del`, and the outcome that says yes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn wants_removals() -> (Self, Outcome) {
-        let command = Command::new(WANTS_REMOVALS, 0, &[WANTS_REMOVALS.name.as_bytes()]);
-        let yes = to_outcome(Ok(Value::flag(true)), Version::Two);
-        (Self::of_command(command, Version::Two, Arc::default()), yes)
     }
 
     /// A batch that deletes the holds of jobs that have reached their workers. Neighbours of one queue share a command.

@@ -42,7 +42,7 @@ pub struct Row {
     pub(crate) subcommands: &'static [Row],
     /// Whether the reply can contain the values of the keys. The server reserves memory for them first.
     pub(crate) returns_values: bool,
-    /// Whether the command is the same as one command for each of its keys.
+    /// Whether all words of the command are keys, and each counts as a request.
     pub(crate) is_per_key: bool,
     /// Whether the reply can be long, with a size that is known only after the command has run.
     pub(crate) has_open_reply: bool,

@@ -7,7 +7,6 @@
 //! * after a refused `SELECT`, no command accesses keys until a `SELECT` succeeds. Some clients ignore that error, and
 //!   would go on in the wrong database.
 
-mod parts;
 mod plain;
 mod queue;
 mod reads;
@@ -30,14 +29,12 @@ use crate::channels::tracker::Mode;
 use crate::clients::Client;
 use crate::command::Command;
 use crate::credit::JobStep;
-use crate::limits::MAX_ATOMIC_VALUE_BYTES;
 use crate::named_keys::slotted_words;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
 use crate::statistics::CommandId;
 use crate::table::{self, Refusal, listing, messages, transactions};
 use crate::value::Failure;
-use parts::Parts;
 use queue::Queue;
 
 /// A command with more words is no [leading read](Session::leading_reads), and is decoded first.
@@ -54,10 +51,6 @@ pub struct Session {
     transaction: Option<Queue>,
     /// Whether the client has sent `WATCH` since its last transaction.
     is_watching: bool,
-    /// The rest of a command that runs one key at a time.
-    parts: Option<Parts>,
-    /// `MGET` of larger values runs one key at a time.
-    max_atomic_bytes: usize,
     has_own_clock: bool,
     /// Whether a write may need the client's credit: the disk is full, or the client has asked for a job.
     is_disk_full: bool,
@@ -87,8 +80,6 @@ impl Session {
             database: Some(0),
             transaction: None,
             is_watching: false,
-            parts: None,
-            max_atomic_bytes: MAX_ATOMIC_VALUE_BYTES,
             has_own_clock: false,
             is_disk_full: false,
             has_fetched: false,
@@ -110,30 +101,15 @@ impl Session {
         Self { has_own_clock, ..self }
     }
 
-    /// Sets the memory that one reply may take, in bytes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reply_memory(self, bytes: usize) -> Self {
-        Self { max_atomic_bytes: bytes.min(MAX_ATOMIC_VALUE_BYTES), ..self }
-    }
-
     /// Sets whether only the reserve of the disk is left.
     #[inline]
     pub fn set_disk_full(&mut self, is_disk_full: bool) {
         self.is_disk_full = is_disk_full;
     }
 
-    /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command, and
-    /// `value_bytes` returns an upper bound for the size of the value of a stored key.
-    ///
-    /// Call [`next_part`](Self::next_part) until it returns `None`, before the next command.
+    /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command.
     #[inline]
-    pub fn accept(
-        &mut self,
-        words: Words,
-        limit_bytes: usize,
-        value_bytes: &dyn Fn(&[u8]) -> usize,
-    ) -> Option<Accepted> {
+    pub fn accept(&mut self, words: Words, limit_bytes: usize) -> Option<Accepted> {
         self.is_muted = self.wanted != Wanted::All;
         if self.wanted == Wanted::AllButNext {
             self.wanted = Wanted::All;
@@ -143,7 +119,7 @@ impl Session {
                 let format = self.verb_format(plain::command_of(&verb, words.left()));
                 Accepted::new(Request::Verb(verb, 0), format)
             }
-            None => self.accept_row(words, limit_bytes, value_bytes)?,
+            None => self.accept_row(words, limit_bytes)?,
         };
         self.record(accepted.format);
         Some(accepted)
@@ -156,12 +132,7 @@ impl Session {
         self.client.set_command(format.command, self.transaction.as_ref().map(Queue::len));
     }
 
-    fn accept_row(
-        &mut self,
-        words: Words,
-        limit_bytes: usize,
-        value_bytes: &dyn Fn(&[u8]) -> usize,
-    ) -> Option<Accepted> {
+    fn accept_row(&mut self, words: Words, limit_bytes: usize) -> Option<Accepted> {
         let command_bytes = words.command_bytes();
         let words: WordList = words.collect();
         let name = words.first()?;
@@ -176,12 +147,6 @@ impl Session {
             self.track(request.as_ref().map_or(&[], Request::commands));
         }
         let accepted = match request {
-            Ok(Request::Command(command))
-                if parts::is_too_large(command.row, command.keys(), self.max_atomic_bytes, value_bytes) =>
-            {
-                self.parts = Some(Parts::of(command));
-                return self.next_part();
-            }
             Ok(Request::Command(command)) if command.row.control == Some(Control::Subscribe) => {
                 Accepted::new(Request::Command(command), Format { part: Part::Confirmed, ..self.format() })
             }
@@ -216,16 +181,16 @@ impl Session {
     /// A batch of the reads at the start of `input`, and the end of each. The caller may answer them without
     /// [`accept`](Self::accept). The batch is empty if the state of the session gives a read another meaning.
     #[doc(hidden)]
-    pub fn leading_reads<'a>(&self, input: &'a [u8], value_bytes: &dyn Fn(&[u8]) -> usize) -> (Reads<'a>, Vec<usize>) {
+    pub fn leading_reads<'a>(&self, input: &'a [u8]) -> (Reads<'a>, Vec<usize>) {
         let mut reads = Reads::with_room_for_gets();
         let mut ends = Vec::with_capacity(reads::MAX_READS);
-        let Some(database) = self.plain_database().filter(|_| !self.has_parts()) else { return (reads, ends) };
+        let Some(database) = self.plain_database() else { return (reads, ends) };
 
         let mut rest = input;
         while !rest.is_empty() && !reads.is_full() {
             if let Some(key) = plain::split_off_get(&mut rest) {
                 reads.add_get(stored_key(database, key));
-            } else if let Some(bytes) = self.add_leading_command(&mut reads, rest, database, value_bytes) {
+            } else if let Some(bytes) = self.add_leading_command(&mut reads, rest, database) {
                 rest = &rest[bytes..];
             } else {
                 break;
@@ -237,13 +202,7 @@ impl Session {
 
     /// Adds the first command of `input` if it is a read that [`accept`](Self::accept) would only pass on. Returns its
     /// size in bytes.
-    fn add_leading_command<'a>(
-        &self,
-        reads: &mut Reads<'a>,
-        input: &'a [u8],
-        database: u8,
-        value_bytes: &dyn Fn(&[u8]) -> usize,
-    ) -> Option<usize> {
+    fn add_leading_command<'a>(&self, reads: &mut Reads<'a>, input: &'a [u8], database: u8) -> Option<usize> {
         let mut slots = [&[][..]; MAX_LEADING_WORDS];
         let (words, bytes) = peek_command(input, plain::MAX_SPLIT_BYTES, &mut slots)?;
         if words.is_empty() {
@@ -251,9 +210,8 @@ impl Session {
         }
         let row = table::find(words).ok().filter(|row| reads::only_reads_named_keys(row))?;
 
-        let keys = row.keys.positions(words.len()).map(|position| stored_key(database, words[position]));
-        let may_cross_slots = keys.len() > 1 && self.client.shards().is_some();
-        if may_cross_slots || parts::is_too_large(row, keys, self.max_atomic_bytes, value_bytes) {
+        let may_cross_slots = row.keys.positions(words.len()).len() > 1 && self.client.shards().is_some();
+        if may_cross_slots {
             return None;
         }
         reads.add_command(row, database, Format { command: row.id, ..self.format() }, words);
@@ -288,7 +246,7 @@ impl Session {
         input: &'a [u8],
         split_off: F,
     ) -> impl Iterator<Item = (T, usize)> + use<'a, T, F> {
-        let mut rest = if self.plain_database() == Some(0) && !self.has_parts() { input } else { &[] };
+        let mut rest = if self.plain_database() == Some(0) { input } else { &[] };
         std::iter::from_fn(move || Some((split_off(&mut rest)?, input.len() - rest.len())))
     }
 
@@ -302,21 +260,6 @@ impl Session {
     /// The format of a reply that is made from the engine's outcome.
     fn verb_format(&self, command: CommandId) -> Format {
         Format { is_plain: true, command, ..self.format() }
-    }
-
-    /// The request for the next key of a command that runs one key at a time.
-    pub fn next_part(&mut self) -> Option<Accepted> {
-        let format = self.format();
-        let parts = self.parts.as_mut()?;
-        let accepted = parts.next(format);
-        self.parts.take_if(|parts| parts.is_complete());
-        Some(accepted)
-    }
-
-    /// Whether [`next_part`](Self::next_part) has a request.
-    #[must_use]
-    pub fn has_parts(&self) -> bool {
-        self.parts.is_some()
     }
 
     /// Refuses an inline command with unbalanced quotes.
@@ -333,7 +276,7 @@ impl Session {
     /// The memory of the commands that the session holds, in bytes.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        self.transaction.as_ref().map_or(0, Queue::bytes) + self.parts.as_ref().map_or(0, Parts::bytes)
+        self.transaction.as_ref().map_or(0, Queue::bytes)
     }
 
     /// Drops the queued commands of an open transaction, to free their memory. `EXEC` will run nothing.

@@ -13,6 +13,7 @@ mod dump;
 mod expiry;
 mod field_expiry;
 mod field_options;
+pub(crate) mod flushes;
 mod functions;
 mod hashes;
 mod info;
@@ -26,6 +27,7 @@ mod numbers;
 mod other_clients;
 mod place_search;
 mod places;
+mod random_key;
 mod range;
 pub(crate) mod scripts;
 mod server;
@@ -49,6 +51,7 @@ mod unsupported;
 use std::sync::LazyLock;
 
 use kvs_protocol::ErrorCode;
+use kvs_protocol::limits::MAX_TRANSACTION_KEYS;
 
 use crate::args::{QUOTED_BYTES, quoted};
 use crate::limits::MAX_OPTIONS;
@@ -155,6 +158,9 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
         }
     }
     match words.len() {
+        count if row.is_per_key && count - 1 > MAX_TRANSACTION_KEYS => {
+            Err(Failure::too_many(row.name, MAX_TRANSACTION_KEYS, "keys").into())
+        }
         count if row.accepts(count) => Ok(row),
         count if count > MAX_OPTIONS && row.arity < 0 => Err(Failure::too_many(row.name, MAX_OPTIONS, "words").into()),
         _ => Err(Failure::wrong_count(row.name).into()),

@@ -191,6 +191,17 @@ impl Failure {
         Self::too_large(format_args!("the '{command}' command exceeds the limit of {limit} {things}"))
     }
 
+    /// Refuses a reply that has grown beyond its limit, or beyond its memory.
+    pub(crate) fn check_reply(bytes: usize, limits: kvs_engine::limits::ProgramLimits) -> Result<()> {
+        match limits.result_bytes {
+            _ if bytes > MAX_REPLY_BYTES => Err(Self::reply_too_large()),
+            limit_bytes if bytes > limit_bytes => {
+                Err(Error::TooLarge { what: "reply in memory", bytes, limit_bytes }.into())
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) fn reply_too_large() -> Self {
         Self::too_large(format_args!("the reply is larger than the limit of {MAX_REPLY_BYTES} bytes"))
     }

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
+use crate::execution::listings::Listing;
 use crate::execution::program::Program;
 use crate::execution::round::Work;
 use crate::interface::backup_summary::Backup;
@@ -476,6 +477,17 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         Ok(TypedPage::of_strings(self.scan(&scan.within(database))?).of_database(database))
+    }
+
+    /// The keys that a database has at one moment during the call, in no order; `None` if they don't
+    /// [fit](Listing::fits). Writes go on meanwhile. The result includes the keys that a [flush](crate::flushes) hides.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        let _ = listing;
+        Err(Error::NotSupported { engine: Self::NAME, what: "a list of all keys", instead: "scan it" })
     }
 
     /// Passes the entries of all pages of [`scan_kinds`](Self::scan_kinds) in all databases to `visit`, in the order

@@ -5,6 +5,8 @@ pub mod cache;
 pub(crate) mod draft;
 pub mod expired_fields;
 pub mod feed;
+pub mod flushes;
+pub(crate) mod listings;
 pub mod moving;
 pub(crate) mod program;
 pub(crate) mod round;

@@ -84,6 +84,10 @@ pub use execution::expired_fields;
 #[doc(hidden)]
 pub use execution::feed;
 #[doc(hidden)]
+pub use execution::flushes;
+#[doc(hidden)]
+pub use execution::listings::Listing;
+#[doc(hidden)]
 pub use execution::moving;
 #[doc(hidden)]
 pub use execution::program::{Attempt, AttemptCause, Conversion, Hold, Program, run_within_limits};

@@ -9,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::execution::announce::announce;
 use crate::execution::draft::{Draft, Held, Listed, version_of};
 use crate::execution::feed::Feed;
+use crate::execution::listings::{ExistsUntil, Listing};
 use crate::execution::program::{Program, run_within_limits};
 use crate::interface::completion::Completion;
 use crate::interface::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
@@ -99,13 +100,14 @@ impl MemoryEngine {
         let read = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
         let mut source = Listed::new(read, |_| Ok(state.entries.keys().cloned().collect()));
         let mut draft = Draft::new(&mut source, self.limits, now);
-        draft.share_stamps(&self.feed.stamps);
+        draft.serve_clients(&self.feed.stamps, &self.feed.flushes);
         let result = act(&mut draft);
         let effects = match draft.finish() {
             Ok(effects) => effects,
             Err(error) => return (completion, Err(error)),
         };
         let events = self.feed.events_of(&effects.changes, &effects.expired, &effects.messages);
+        self.feed.listings.note(effects.changes.iter().map(ExistsUntil::after));
         for (key, held) in effects.changes {
             state.has_expiry |= held.as_ref().is_some_and(|held| held.first_expiry().is_some());
             match held {
@@ -143,7 +145,11 @@ impl KvsEngine for MemoryEngine {
         for key in self.limits.keys_within(keys) {
             let held = state.entries.get(*key);
             let is_collection = held.is_some_and(|held| held.kind != Kind::String);
-            if state.closed || is_collection || !show(held.map(|held| &held.value[..])) {
+            if state.closed
+                || is_collection
+                || self.feed.flushes.is_running()
+                || !show(held.map(|held| &held.value[..]))
+            {
                 return;
             }
         }
@@ -163,6 +169,10 @@ impl KvsEngine for MemoryEngine {
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         Ok(self.typed_page(&scan.within(database))?.of_database(database))
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        self.feed.listings.list(listing, &self.clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

@@ -40,6 +40,7 @@ use std::thread::{self, JoinHandle};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::feed::Feed;
+use crate::execution::listings::Listing;
 use crate::execution::program::Program;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
@@ -184,6 +185,14 @@ impl KvsEngine for SledEngine {
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         Ok(self.inner.scan(&scan.within(database), database == Some(0))?.of_database(database))
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        let (feed, clock) =
+            self.inner.while_open(|database| Ok((Arc::clone(&database.feed), database.options.clock.clone())))?;
+        let keys = feed.listings.list(listing, &clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))?;
+        // A page waits until all earlier writes are durable.
+        self.inner.scan(&Scan { max_keys: 1, values: false, ..Scan::default() }, false).map(|_| keys)
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

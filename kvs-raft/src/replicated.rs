@@ -14,8 +14,8 @@ use kvs_engine::feed::Feed;
 use kvs_engine::lanes::Lane;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
-    PlainSet, Program, Result, Scan, Stats, Work,
+    Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Listing, Operation, Options, Outcome,
+    Page, PlainSet, Program, Result, Scan, Stats, Work,
 };
 use kvs_protocol::archive::{self, EntryName};
 use kvs_protocol::events::{Event, EventKind};
@@ -471,6 +471,15 @@ impl KvsEngine for ReplicatedStore {
             Some(database) => is_served(&fence, &stored_key(database, key)),
             None => is_served(&fence, key),
         }))
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        self.catch_up()?;
+        let fence = self.shared.frontend.store.fence();
+        fence.check_open()?;
+
+        let is_wanted = &|key: &[u8]| (listing.is_wanted)(key) && is_served(&fence, &stored_key(listing.database, key));
+        self.read(|store| store.list_at_once(Listing { is_wanted, ..listing }))
     }
 
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.

@@ -15,6 +15,7 @@ mod compaction;
 mod cursors;
 mod disk_queue;
 mod disk_reads;
+mod flushes;
 pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
@@ -264,11 +265,6 @@ impl Handler {
         self.store.value_bytes_at_most(key)
     }
 
-    /// The memory that one reply may take, in bytes.
-    pub(crate) fn reply_memory_bytes(&self) -> usize {
-        self.scripts.program_limits().result_bytes
-    }
-
     /// Runs a job on one of the threads for slow requests. If their queue is full, the job is dropped.
     pub(crate) fn spawn_slow(&self, job: impl FnOnce() + Send + 'static) {
         let _ = self.slow.spawn(job);
@@ -327,18 +323,18 @@ impl Handler {
                 direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values).map(Answer::Page))
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
-            Verb::Clear { prefix } => direct(
-                self.all_keys
-                    .remove(database, prefix, &|_| true, &responses.peer(session.token_name()))
-                    .map(|_| Answer::Null),
-            ),
+            Verb::Clear { prefix } => {
+                let peer = responses.peer(session.token_name());
+                direct(self.all_keys.remove(Some(database), &prefix, &peer).map(|()| Answer::Null))
+            }
             Verb::Info { section: Some(name) } if name == slow::SECTION => {
                 self.members.ask_all(&Question::SlowLog, slow::SECTION, &self.server_info)
             }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => {
                 audit::act(&responses.peer(session.token_name()), "backup", None, "makes a backup of all data");
-                backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup)
+                let parts = backup_stream::begin(&self.store, &self.all_keys.flushes, &self.backups);
+                parts.map_or_else(Reply::Refused, Reply::Backup)
             }
             verb => return self.prepare_operation(verb, number, responses),
         })

@@ -3,7 +3,7 @@
 
 use crate::support;
 
-use kvs_commands::limits::{MAX_ATOMIC_KEYS, MAX_NAME_BYTES};
+use kvs_commands::limits::MAX_NAME_BYTES;
 use kvs_commands::rows;
 use kvs_protocol::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
 use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
@@ -78,7 +78,7 @@ fn the_server_supports_exactly_the_documented_commands() {
 fn documented_limits_match_the_code() {
     for (number, what) in [
         (MAX_BATCH_CHANGES, "10,000 pairs"),
-        (MAX_ATOMIC_KEYS, "atomic up to 10,000 keys"),
+        (kvs_protocol::limits::MAX_TRANSACTION_KEYS, "at most 100,000 keys"),
         (MAX_PAGE_ENTRIES as usize, "10,000 keys"),
         (MAX_PATTERN_BYTES, "128 bytes"),
         (MAX_NAME_BYTES, "256 bytes"),

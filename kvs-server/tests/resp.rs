@@ -8,7 +8,6 @@ use std::io::Write as _;
 use std::net::Shutdown;
 use std::time::Duration;
 
-use kvs_commands::limits::MAX_ATOMIC_KEYS;
 use kvs_engine::MemoryEngine;
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::names::PoolStrategy;
@@ -179,22 +178,21 @@ fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
 }
 
 #[test]
-fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
-    const { assert!(MAX_ATOMIC_KEYS > 2 * kvs_server::limits::MAX_PIPELINE_REQUESTS) };
+fn a_command_may_have_as_many_keys_as_a_transaction() {
+    const MAX_KEYS: usize = kvs_protocol::limits::MAX_TRANSACTION_KEYS;
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
-    // DEL and EXISTS send one response after the last key, so no socket write wakes the connection before then. The
-    // server must still process all keys, even if it runs them one at a time. After a stall, no response arrives.
-    for keys in [MAX_ATOMIC_KEYS, MAX_ATOMIC_KEYS + 1] {
-        for name in ["DEL", "EXISTS"] {
-            let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
-            assert_eq!(reply, Reply::Number(0), "{name} of {keys} keys");
-        }
+    assert_eq!(client.run("SET k v"), ok());
+    for name in ["MGET", "EXISTS", "TOUCH", "UNLINK", "DEL"] {
+        let reply = client.ask(&[vec![name], vec!["k"; MAX_KEYS + 1]].concat());
+        let refusal = format!("ERR the '{}' command exceeds the limit of {MAX_KEYS} keys", name.to_lowercase());
+        assert!(is_error(&reply, &refusal), "{reply:?}");
     }
+
     // The command also completes after the client has closed its side.
-    client.send(command(&[vec!["DEL"], vec!["k"; MAX_ATOMIC_KEYS + 1]].concat()));
+    client.send(command(&[vec!["DEL"], vec!["k"; MAX_KEYS]].concat()));
     client.stream.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(client.reply(), Some(Reply::Number(0)));
+    assert_eq!(client.reply(), Some(Reply::Number(1)));
     server.stop().unwrap();
 }
 

@@ -18,7 +18,7 @@ use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
 use crate::lua::Script;
 use crate::scope::Scope;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
-use crate::table::{self, keys::FLUSH_KEYS, listing};
+use crate::table::{self, flushes, keys::FLUSH_KEYS, listing};
 
 /// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
 /// transaction. It refuses a whole batch that has an unknown command.
@@ -142,6 +142,7 @@ fn step_of(step: WireStep<'_>, scope: &mut Option<Scope>) -> Option<Step> {
             let name = *words.first().filter(|_| db < DATABASES)?;
             let hidden = [DEPTH, FLUSH_KEYS, LIST_HOLDS, NOTE, RETURN_HOLD, UNLIST_QUEUE, WANTS_REMOVALS]
                 .into_iter()
+                .chain(flushes::ROWS)
                 .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
             let row = hidden.or_else(|| table::find(words).ok())?;
             Some(Step::Command(Command::new(listing::atomic_form(row).unwrap_or(row), db, words)))

@@ -1,11 +1,11 @@
-//! Implements the commands that may visit every key of a database. They are not atomic, and other clients are served
-//! meanwhile.
+//! Implements the commands that may visit every key of a database. Other clients are served meanwhile. Each takes effect
+//! at one moment, except `SCAN`.
 
-use std::hash::{BuildHasher as _, RandomState};
+use kvs_engine::{Cursor, Kind, Listing};
+use kvs_protocol::ErrorCode;
 
-use kvs_engine::Kind;
-
-use super::collections::{DEFAULT_COUNT, ELEMENT_BYTES, ScanOptions, cursor, everything, page};
+use super::collections::{DEFAULT_COUNT, ELEMENT_BYTES, ScanOptions, cursor, page};
+use super::random_key::{self, RandomKey};
 use crate::args::Args;
 use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
@@ -45,30 +45,42 @@ fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `KEYS pattern`.
 fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
-    let (mut keys, mut bytes, limit_bytes) = (Vec::new(), 0, host.reply_memory_bytes());
-    let check = |count: usize, bytes: usize| match bytes + count * ELEMENT_BYTES {
-        _ if bytes + count * FRAMING_BYTES > KEYS_BYTES => Err(KEYS_BYTES),
-        memory_bytes if memory_bytes > limit_bytes => Err(limit_bytes),
-        _ => Ok(()),
+    let pattern = args.pattern()?;
+    let matcher = pattern.matcher();
+    let memory_bytes = host.reply_memory_bytes();
+    let listing = Listing {
+        database: args.database,
+        prefix: &pattern.prefix(),
+        is_wanted: &|key| matcher.matches(key),
+        fits: &|count, bytes| {
+            bytes + count * FRAMING_BYTES <= KEYS_BYTES && bytes + count * ELEMENT_BYTES <= memory_bytes
+        },
     };
-    host.visit_keys(args.database, &args.pattern()?, &mut |key| {
-        bytes += key.len();
-        keys.push(Value::Bytes(key));
-        check(keys.len(), bytes).is_ok()
-    })?;
-    let too_large =
-        |bytes| Failure::too_large(format_args!("the matching keys take more than {bytes} bytes; use SCAN"));
-    check(keys.len(), bytes).map(|()| Value::Array(keys)).map_err(too_large)
+
+    host.list_at_once(listing)?.map(Value::strings).ok_or_else(|| {
+        let limit_bytes = KEYS_BYTES.min(memory_bytes);
+        Failure::too_large(format_args!("the matching keys take more than {limit_bytes} bytes; use SCAN"))
+    })
 }
 
-/// `RANDOMKEY`: one of the first keys of a scan.
+/// `RANDOMKEY`.
 fn randomkey(host: &dyn Host, args: Args) -> Result<Value> {
-    let mut page = host.scan(args.database, b"", 0, DEFAULT_COUNT)?;
-    while page.0.is_empty() && page.1 != 0 {
-        page = host.scan(args.database, b"", page.1, DEFAULT_COUNT)?;
+    let read_page = |cursor| {
+        let (keys, next) = host.scan(args.database, b"", cursor, DEFAULT_COUNT)?;
+        Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
+    };
+    match random_key::near(Cursor::random_number(random_key::number()), read_page) {
+        // An engine with sorted keys has no random cursors.
+        Err(failure) if failure.code == ErrorCode::InvalidRequest => {
+            let mut choice = RandomKey::default();
+            host.visit_keys(args.database, &mut |key| {
+                choice.offer(key);
+                true
+            })?;
+            Ok(choice.into_reply())
+        }
+        result => result,
     }
-    let random = RandomState::new();
-    Ok(Value::bytes_or_nil(page.0.into_iter().map(|(key, _)| key).min_by_key(|key| random.hash_one(key))))
 }
 
 /// `DBSIZE`.
@@ -79,14 +91,14 @@ fn dbsize(host: &dyn Host, args: Args) -> Result<Value> {
 /// `FLUSHDB [ASYNC | SYNC]`.
 fn flushdb(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.clear(args.database, &everything())?;
+    host.flush(Some(args.database))?;
     Ok(OK)
 }
 
 /// `FLUSHALL [ASYNC | SYNC]`.
 fn flushall(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.clear_all()?;
+    host.flush(None)?;
     Ok(OK)
 }
 

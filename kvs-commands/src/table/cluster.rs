@@ -3,7 +3,6 @@
 use kvs_protocol::refusal::cluster_down;
 use kvs_protocol::shards::{SLOTS, Slots, slot_of, split_address};
 
-use super::collections::everything;
 use crate::args::Args;
 use crate::draft::Draft;
 use crate::host::Host;
@@ -108,7 +107,7 @@ fn key_slot(host: &dyn Host, mut args: Args) -> Result<Value> {
 fn count_keys(host: &dyn Host, mut args: Args) -> Result<Value> {
     let slot = slot(host.client().shards(), &mut args, INVALID_SLOT)?;
     let mut count = 0u64;
-    host.visit_keys(args.database, &everything(), &mut |key| {
+    host.visit_keys(args.database, &mut |key| {
         count += u64::from(slot_of(&key) == slot);
         true
     })?;
@@ -120,7 +119,7 @@ fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
     let slot = slot(host.client().shards(), &mut args, INVALID_SLOT_OR_COUNT)?;
     let count = args.at_least(0, INVALID_SLOT_OR_COUNT)?;
     let (mut keys, mut bytes) = (Vec::new(), 0);
-    host.visit_keys(args.database, &everything(), &mut |key| {
+    host.visit_keys(args.database, &mut |key| {
         if slot_of(&key) == slot && count > 0 {
             bytes += size_of::<Value>() + key.len();
             keys.push(key);

@@ -14,7 +14,7 @@ const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
 /// `MEMORY USAGE` reads at least this many leaves of a collection. A leaf has about 50 short elements.
 const SAMPLED_LEAVES: usize = 64;
 
-/// Removes some keys for a flush, without the notification `del`. Clients can't send it.
+/// Removes some keys for a flush, without the notification `del`. Only a group with a member of 0.9.0 uses it.
 pub(crate) const FLUSH_KEYS: &Row =
     &row("flushkeys", -2, REMOVE, ALL_KEYS, del, "Removes keys for a flush.").event(b'g', FLUSHED);
 

@@ -5,12 +5,12 @@
 //! in the order of their checksums.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 
-use kvs_engine::KeyPage;
+use kvs_engine::{Cursor, KeyPage};
 use kvs_protocol::resp::Pattern;
 
-use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, everything, page};
+use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, page};
+use super::random_key::{self, RandomKey};
 use super::scripts::ANY_KEY;
 use super::{cluster, info};
 use crate::args::Args;
@@ -64,24 +64,23 @@ fn dbsize(draft: &mut Draft, args: Args) -> Result<Value> {
     }
 }
 
-/// `RANDOMKEY`: one of the first keys of a scan.
+/// `RANDOMKEY`.
 fn randomkey(draft: &mut Draft, args: Args) -> Result<Value> {
-    let random = RandomState::new();
-    let mut cursor = 0;
-    loop {
-        let (mut names, next) = next_page(draft, args.database, cursor, (&everything(), DEFAULT_COUNT))?;
-        names.sort_by_cached_key(|name| random.hash_one(name));
-        for name in names {
-            if draft.kind_of(args.database, &name)?.is_some() {
-                return Ok(Value::Bytes(name));
-            }
-        }
-
-        if next == 0 {
-            return Ok(Value::Nil);
-        }
-        cursor = next;
+    let database = args.database;
+    if draft.page_of_names(database, 0, 1)?.is_none() {
+        let mut choice = RandomKey::default();
+        draft.names(database, |_| true)?.into_iter().for_each(|name| choice.offer(name));
+        return Ok(choice.into_reply());
     }
+
+    random_key::near(Cursor::random_number(random_key::number()), |cursor| {
+        let (names, next) = draft.page_of_names(database, cursor, DEFAULT_COUNT)?.unwrap_or_default();
+        let mut existing = Vec::new();
+        for name in names {
+            existing.extend(draft.kind_of(database, &name)?.map(|_| name));
+        }
+        Ok((existing, next))
+    })
 }
 
 /// `KEYS pattern`.

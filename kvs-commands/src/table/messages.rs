@@ -44,7 +44,7 @@ pub(super) const ROWS: &[Row] = &[
 pub(crate) const NOTE: &Row =
     &row("note channel message", 3, PUBLISH, NO_KEY, note, "Writes a note into the log.").needs(NO_DATABASE);
 
-/// Returns whether a subscriber on any member may wait for the notification `del`. Clients can't send it.
+/// Returns whether a subscriber on any member may wait for the notification `del`. Only a member of 0.9.0 sends it.
 pub(crate) const WANTS_REMOVALS: &Row = &row(
     "wantsremovals",
     1,

@@ -177,9 +177,15 @@ fn getex(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `MGET key [key ...]`. A collection counts as missing. A value that can't be read becomes an error in the array.
 fn mget(draft: &mut Draft, args: Args) -> Result<Value> {
     let value_of = |held: Option<Held>| held.filter(|held| held.kind == Kind::String).map(|held| held.value);
-    Value::bounded(
-        args.keys().map(|key| Ok(draft.get(&key).map(value_of).map_or_else(Value::Error, Value::bytes_or_nil))),
-    )
+    let mut values = Vec::new();
+    let mut bytes = 0;
+    for key in args.keys() {
+        Failure::check_reply(bytes, draft.scripts.program_limits())?;
+        let value = draft.get(&key).map(value_of);
+        bytes += value.iter().flatten().map(Vec::len).sum::<usize>();
+        values.push(value.map_or_else(Value::Error, Value::bytes_or_nil));
+    }
+    Ok(Value::Array(values))
 }
 
 /// `MSET key value [key value ...]`.

@@ -8,7 +8,7 @@ use kvs_protocol::{Action, Expiry, Verb};
 
 use super::host::{Store, TestHost, run_batch};
 use crate::json::operation_of;
-use crate::{Accepted, Batch, Host as _, Replies, Request, Session, Wait, to_outcome};
+use crate::{Accepted, Batch, Host as _, Request, Session, Wait, to_outcome};
 
 /// How a batch reaches the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,6 @@ pub(crate) struct Connection {
     store: Store,
     host: TestHost,
     session: Session,
-    replies: Replies,
     route: Route,
 }
 
@@ -35,7 +34,7 @@ impl Connection {
             .with_channels(Arc::clone(&store.channels))
             .with_own_clock(route == Route::Direct);
         let host = TestHost::new(store.clone(), client);
-        Self { store: store.clone(), host, session, replies: Replies::default(), route }
+        Self { store: store.clone(), host, session, route }
     }
 
     pub(crate) fn session(&self) -> &Session {
@@ -45,7 +44,7 @@ impl Connection {
     /// Reads the words that a `Splitter` has found.
     pub(crate) fn accept(&mut self, words: Option<Words>) -> Option<Accepted> {
         let Some(words) = words else { return Some(self.session.refuse_quotes()) };
-        self.session.accept(words, usize::MAX, &|key| self.store.engine.value_bytes_at_most(key))
+        self.session.accept(words, usize::MAX)
     }
 
     /// Reads an inline command.
@@ -58,17 +57,13 @@ impl Connection {
 
     /// Runs a command, and appends its reply and the pending messages. Returns the wait of a command that blocks.
     pub(crate) fn reply(&mut self, accepted: Accepted, out: &mut Vec<u8>) -> Option<Wait> {
-        let mut next = Some(accepted);
-        while let Some(Accepted { request, format, .. }) = next {
-            let result = self.run(request);
-            if let Some(wait) = result.as_ref().ok().and_then(Wait::of) {
-                out.extend_from_slice(&wait.otherwise);
-                return Some(wait);
-            }
-            let result = result.map_or_else(|error| format.open_error(error), |outcome| format.open(outcome));
-            self.replies.write(format, result, out);
-            next = self.session.next_part();
+        let Accepted { request, format, .. } = accepted;
+        let result = self.run(request);
+        if let Some(wait) = result.as_ref().ok().and_then(Wait::of) {
+            out.extend_from_slice(&wait.otherwise);
+            return Some(wait);
         }
+        format.write(result.map_err(Into::into).and_then(|outcome| format.open(outcome)), out);
         self.write_messages(out);
         None
     }

@@ -8,7 +8,7 @@ use kvs_protocol::resp::{ProtocolError, Splitter, Words};
 
 use super::connection::{Connection, Route};
 use super::host::Store;
-use crate::{Accepted, Command, Replies, Request, table};
+use crate::{Accepted, Command, Request, table};
 
 /// The longest command, in bytes. It is short, so that fuzz inputs can exceed it.
 const MAX_COMMAND_BYTES: usize = 2048;
@@ -93,7 +93,7 @@ impl Run {
         let (session, Store { engine, clock, .. }) = (self.connection.session(), &self.store);
         let input = &input[..input.len().min(MAX_COMMAND_BYTES)];
         if let Some((key, end)) = session.leading_gets(input).next() {
-            Replies::write_value(session.get_format(), engine.get(key).ok()?.as_deref(), &mut self.out);
+            session.get_format().write_value(engine.get(key).ok()?.as_deref(), &mut self.out);
             return Some(end);
         }
         let (PlainSet { key, value, lifetime_ms }, end) = session.leading_sets(input).0.next()?;

@@ -5,13 +5,12 @@ use std::sync::{Arc, mpsc};
 
 use kvs_engine::database::{DATABASES, DatabaseStats};
 use kvs_engine::feed::{Event, Listener, Subscriptions};
-use kvs_engine::{Clock, Completion, Kind, KvsEngine, MemoryEngine, Outcome, Program as _, Scan};
-use kvs_protocol::resp::Pattern;
+use kvs_engine::{Clock, Completion, Kind, KvsEngine, Listing, MemoryEngine, Outcome, Program as _, Scan};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
 use crate::{
-    Batch, Channels, Client, Clients, Host, KeyPage, Report, Reporter, Scripts, Section, SlowEntry, WatchedKey, names,
-    wire_error,
+    Batch, Channels, Client, Clients, FlushReply, FlushStep, Host, KeyPage, Report, Reporter, Scripts, Section,
+    SlowEntry, WatchedKey, names, wire_error,
 };
 
 /// The time of a new store, in milliseconds since 1970.
@@ -129,8 +128,12 @@ impl TestHost {
         self.watched.take()
     }
 
-    fn matching(&self, database: u8, pattern: &Pattern) -> impl Iterator<Item = Vec<u8>> {
-        self.store.keys(database, &pattern.prefix()).into_iter().map(|(key, _)| key).filter(|key| pattern.matches(key))
+    /// Runs a step of a flush, as the leader of a group would.
+    fn send(&self, step: FlushStep<'_>) {
+        let sent = step.to_batch(Arc::default()).to_json();
+        let batch = Batch::from_json(&sent, Arc::default()).expect("a batch can be read back");
+        let outcome = run_batch(&self.store.engine, batch.with_channels(self.channels())).expect("memory has room");
+        assert!(matches!(FlushReply::of(outcome), Ok(Some(reply)) if !reply.is_refusal()), "{step:?}");
     }
 }
 
@@ -168,34 +171,30 @@ impl Host for TestHost {
         Ok((page, rest.next().map_or(0, |_| cursor + count as u64)))
     }
 
-    fn visit_keys(
-        &self,
-        database: u8,
-        pattern: &Pattern,
-        visit: &mut dyn FnMut(Vec<u8>) -> bool,
-    ) -> Result<(), WireError> {
-        self.matching(database, pattern).all(visit);
+    fn visit_keys(&self, database: u8, visit: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<(), WireError> {
+        self.store.keys(database, b"").into_iter().map(|(key, _)| key).all(visit);
         Ok(())
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>, WireError> {
+        let mut keys = self.store.engine.list_at_once(listing).map_err(|error| wire_error(&error))?;
+        keys.iter_mut().for_each(|keys| keys.sort());
+        Ok(keys)
     }
 
     fn count(&self, database: u8) -> Result<u64, WireError> {
         Ok(self.store.keys(database, b"").len() as u64)
     }
 
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
-        let keys = self.store.keys(database, b"").into_iter().map(|(key, _)| key);
-        let keys: Vec<_> = keys.filter(|key| pattern.matches(key)).collect();
-        if !keys.is_empty() {
-            let batch = Batch::of_flush(database, &keys, Arc::default()).to_json();
-            let batch = Batch::from_json(&batch, Arc::default()).expect("a batch can be read back");
-            run_batch(&self.store.engine, batch.with_channels(self.channels())).map_err(|error| wire_error(&error))?;
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
+        self.send(FlushStep::Begin { id: 1, database, prefix: b"" });
+        for database in (0..DATABASES).filter(|number| database.is_none_or(|flushed| flushed == *number)) {
+            let keys = self.store.keys(database, b"");
+            let keys: Vec<&[u8]> = keys.iter().map(|(key, _)| &key[..]).collect();
+            self.send(FlushStep::Sweep { id: 1, is_quiet: true, database, keys: &keys });
         }
-        Ok(keys.len() as u64)
-    }
-
-    fn clear_all(&self) -> Result<(), WireError> {
-        let everything = Pattern::new(b"*").expect("the pattern is short");
-        (0..DATABASES).try_for_each(|database| self.clear(database, &everything).map(drop))
+        self.send(FlushStep::End { id: 1 });
+        Ok(())
     }
 
     fn info(&self) -> Vec<Section> {

@@ -45,6 +45,7 @@ use upkeep::Upkeep;
 
 use crate::error::{Error, Result};
 use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
+use crate::execution::flushes::{DraftFlushes, Flushes};
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::interface::database::{DatabaseStats, SampledKey, belongs_to, is_internal, split};
 use crate::interface::kind::{Kind, WRONG_TYPE};
@@ -108,6 +109,8 @@ pub struct Draft<'a> {
     request: Request,
     /// The writes of watched keys.
     pub stamps: DraftStamps,
+    /// The flushes that hide keys.
+    pub flushes: DraftFlushes,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
     adds_trash: bool,
@@ -127,8 +130,8 @@ pub(crate) struct Request {
     pub(crate) is_changed: bool,
     pub(crate) expired: Vec<Vec<u8>>,
     messages: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The messages about hashes whose fields have all expired. No savepoint undoes these removals.
-    ended_hashes: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The messages about flushed keys, and about hashes whose fields have all expired. No savepoint undoes these removals.
+    ended_keys: Vec<(Vec<u8>, Vec<u8>)>,
     /// The messages about other expired fields.
     trims: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) needs_space: bool,
@@ -158,8 +161,8 @@ impl Request {
     /// All messages. Fields have expired before the request began, so their messages come first.
     #[inline]
     pub(crate) fn take_messages(&mut self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        if !self.ended_hashes.is_empty() || !self.trims.is_empty() {
-            self.messages.splice(..0, self.ended_hashes.drain(..).chain(self.trims.drain(..)));
+        if !self.ended_keys.is_empty() || !self.trims.is_empty() {
+            self.messages.splice(..0, self.ended_keys.drain(..).chain(self.trims.drain(..)));
         }
         std::mem::take(&mut self.messages)
     }
@@ -192,6 +195,7 @@ impl<'a> Draft<'a> {
             upkeep: Upkeep::default(),
             request: Request::default(),
             stamps: DraftStamps::default(),
+            flushes: DraftFlushes::default(),
             may_use_reserve: false,
             adds_trash: true,
             group: None,
@@ -212,9 +216,20 @@ impl<'a> Draft<'a> {
         self.group = Some(group);
     }
 
-    /// Makes the draft read and record the writes of watched keys. Call it before the first request.
-    pub fn share_stamps(&mut self, stamps: &Arc<Stamps>) {
+    /// Makes the draft take part in the watches and flushes of its store. Call it before the first request.
+    pub fn serve_clients(&mut self, stamps: &Arc<Stamps>, flushes: &Arc<Flushes>) {
         self.stamps.share(stamps);
+        self.flushes.share(flushes, self.now);
+    }
+
+    /// Removes a key if a flush hides it. Unlike a read, the request then fails if the removal can't be stored.
+    ///
+    /// # Errors
+    /// As [`peek`](Self::peek).
+    pub fn sweep(&mut self, key: &[u8]) -> Result<()> {
+        self.read(key, false)?;
+        self.request.is_changed |= matches!(self.changes.get(key), Some(None));
+        Ok(())
     }
 
     /// Counts as a write of a key for `WATCH`. Call it if a write stores nothing, because the key has that content already.
@@ -514,8 +529,8 @@ impl<'a> Draft<'a> {
     }
 
     fn footprint(&self) -> Footprint {
-        let Request { messages, ended_hashes, trims, message_bytes, .. } = &self.request;
-        let messages = messages.len() + ended_hashes.len() + trims.len();
+        let Request { messages, ended_keys, trims, message_bytes, .. } = &self.request;
+        let messages = messages.len() + ended_keys.len() + trims.len();
         Footprint { messages, message_bytes: *message_bytes, ..self.changes.footprint() }
     }
 
@@ -549,6 +564,7 @@ impl<'a> Draft<'a> {
             for (key, existed) in draft.changes.keys_since(savepoint) {
                 let existed = match existed {
                     Some(existed) => existed,
+                    None if draft.flushes.hides(&key) => false,
                     None => draft.source.read(&key, false)?.is_some_and(|held| !held.has_ended(draft.now)),
                 };
                 changed.push(ChangedKey { exists: matches!(draft.changes.get(&key), Some(Some(_))), key, existed });
@@ -626,6 +642,7 @@ impl<'a> Draft<'a> {
         self.idle.extend(idle);
         self.stamps.keep_request();
         std::mem::take(&mut self.stamps).commit();
+        self.take_flushes().commit();
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
         Ok(Effects { changes, is_changed, expired, messages, needs_space })
@@ -644,6 +661,12 @@ impl<'a> Draft<'a> {
         self.request.failure.is_none() && !self.request.has_effect() && self.changes.all_keys().next().is_none()
     }
 
+    /// What the flushes must learn if the draft is kept.
+    pub(crate) fn take_flushes(&mut self) -> DraftFlushes {
+        self.flushes.record_stored(self.changes.stored_keys());
+        std::mem::take(&mut self.flushes)
+    }
+
     /// Ends the draft of a round.
     pub(crate) fn seal(self) -> Sealed {
         seal::seal(self.trees, self.source, self.changes, self.idle, self.now)
@@ -655,10 +678,10 @@ impl<'a> Draft<'a> {
             return Ok(changed.as_ref().map(|content| content.to_held(wants_value)));
         }
         match self.source.read(key, wants_value).inspect_err(|error| self.request.failure = Some(error.clone()))? {
-            Some(held) if !held.has_ended(self.now) => Ok(Some(held)),
+            Some(held) if !held.has_ended(self.now) && !self.flushes.hides(key) => Ok(Some(held)),
             // Only the draft whose effects are repeated decides about the expiry of fields.
             Some(held) if !self.adds_trash && !held.is_expired(self.now) => Ok(Some(held)),
-            // The trash needs the head of an expired collection.
+            // The trash needs the head of a collection that has ended.
             Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
             Some(held) => {
                 self.remove_ended(key, &held);
@@ -668,15 +691,17 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Removes a key that has expired, or whose fields have.
+    /// Removes a key that has expired, or whose fields have, or that a flush hides.
     fn remove_ended(&mut self, key: &[u8], held: &Held) {
         let head = self.removed_head(held);
         if held.is_expired(self.now) {
             self.request.expired.push(key.to_vec());
+        } else if !held.has_ended(self.now) {
+            self.request.ended_keys.extend(self.flushes.notice_of(key));
         } else {
             let count = head.as_ref().map_or(0, |head| head.roots[0].count());
-            self.request.ended_hashes.push(ExpiredFields { key, count }.to_message());
-            self.request.ended_hashes.push((ENDED_HASH_CHANNEL.to_vec(), key.to_vec()));
+            self.request.ended_keys.push(ExpiredFields { key, count }.to_message());
+            self.request.ended_keys.push((ENDED_HASH_CHANNEL.to_vec(), key.to_vec()));
         }
         if let Some(head) = head {
             for (key, content) in self.disposal(&head) {
@@ -769,6 +794,9 @@ impl Source for Draft<'_> {
     }
 
     fn count_keys(&mut self, database: u8) -> Result<Option<u64>> {
+        if self.flushes.may_hide_in(database) {
+            return Ok(None);
+        }
         let Some(mut count) = self.source.count_keys(database)? else { return Ok(None) };
         for (key, exists) in self.changes.all_keys().filter(|(key, _)| belongs_to(key, database)) {
             let existed = self.source.read(key, false)?.is_some();

@@ -23,6 +23,8 @@ pub use subscriptions::Subscriptions;
 
 use self::history::History;
 use crate::execution::draft::{Change, Held};
+use crate::execution::flushes::Flushes;
+use crate::execution::listings::Listings;
 use crate::execution::stamps::Stamps;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
@@ -66,6 +68,9 @@ pub trait Listener: Send + Sync + 'static {
 pub struct Feed {
     /// The writes of the keys that transactions watch.
     pub stamps: Arc<Stamps>,
+    /// The flushes whose keys are not all removed yet.
+    pub flushes: Arc<Flushes>,
+    pub(crate) listings: Listings,
     wants_strings: AtomicBool,
     wants_values: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
@@ -193,6 +198,12 @@ impl Feed {
     /// Ends all watches at the next entry, because keys have come or gone without events.
     pub fn forget_history(&self) {
         self.state.locked().history = None;
+    }
+
+    /// Ends all watches of transactions, and all flushes, because another server may have written their keys.
+    pub fn forget_writes(&self) {
+        self.stamps.clear();
+        self.flushes.clear();
     }
 
     /// Sets the listener. Only the first call has an effect.

@@ -23,6 +23,7 @@ use paged_strings::PagedStrings;
 use crate::error::{Error, Result};
 use crate::execution::draft::{CacheUpdate, Change, Content, ContentChange, Draft, Request, Sealed};
 use crate::execution::feed::Event;
+use crate::execution::flushes::DraftFlushes;
 use crate::execution::program::{Program, run_within_limits};
 use crate::execution::stamps::DraftStamps;
 use crate::interface::kind::Kind;
@@ -153,6 +154,8 @@ pub struct Round {
     pub cache_update: CacheUpdate,
     /// The writes of watched keys, to be committed if the round is kept.
     pub stamps: DraftStamps,
+    /// What the flushes must learn if the round is kept.
+    pub flushes: DraftFlushes,
     /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
     pub has_missed: bool,
     /// The payload of a request's panic.
@@ -212,10 +215,11 @@ impl Round {
         let has_missed = draft.has_missed();
         let upkeep_keys = draft.upkeep_keys();
         let stamps = std::mem::take(&mut draft.stamps);
+        let flushes = draft.take_flushes();
         let Sealed { changes, heads, update: cache_update } = draft.seal();
         let silent_keys =
             heads.into_iter().filter_map(|(key, head)| (!history.amend(&key, head)).then_some(key)).collect();
-        Self { ran, changes, history, silent_keys, upkeep_keys, cache_update, stamps, has_missed, panic }
+        Self { ran, changes, history, silent_keys, upkeep_keys, cache_update, stamps, flushes, has_missed, panic }
     }
 }
 

@@ -124,8 +124,17 @@ const POSITION_BITS: u32 = 40;
 /// The bits of the fingerprint that fit into a numeric cursor. The cursor is limited to 53 bits, because some Redis
 /// clients store it as a JavaScript number and would round a larger value.
 const FINGERPRINT_MASK: u32 = (1 << (53 - POSITION_BITS)) - 1;
+/// Takes the place of the fingerprint in a [random](Cursor::random_number) cursor.
+const ANY_INDEX: u64 = 1 << 63;
 
 impl Cursor {
+    /// A cursor for [`from_number`](Self::from_number) at a random place of any index. An engine with sorted keys refuses
+    /// it.
+    #[must_use]
+    pub const fn random_number(random: u64) -> u64 {
+        ANY_INDEX | random >> (u64::BITS - POSITION_BITS)
+    }
+
     /// The cursor as bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
@@ -166,12 +175,18 @@ impl Cursor {
         Self([&[AT_HASH][..], &fingerprint.to_be_bytes(), &shard, &bits.to_be_bytes()].concat())
     }
 
-    /// The shard and hash at which the scan continues. Fails if the cursor comes from an index with another
-    /// fingerprint.
-    pub(crate) fn position_in(&self, fingerprint: u32) -> Result<(u16, u32)> {
+    /// The shard and hash at which a scan of `shards` shards continues. Fails if the cursor comes from an index with
+    /// another fingerprint.
+    pub(crate) fn position_in(&self, fingerprint: u32, shards: usize) -> Result<(usize, u32)> {
         let (found, shard, bits) = self.hash()?;
-        let mask = if self.0[0] == AT_NUMBER { FINGERPRINT_MASK } else { u32::MAX };
-        if found == fingerprint & mask { Ok((shard, bits)) } else { Err(Error::WrongCursor) }
+        let shard = usize::from(shard);
+        let is_number = self.0[0] == AT_NUMBER;
+        if is_number && u64::from(found) << POSITION_BITS == ANY_INDEX {
+            return Ok((shard % shards, bits));
+        }
+
+        let mask = if is_number { FINGERPRINT_MASK } else { u32::MAX };
+        if found == fingerprint & mask && shard < shards { Ok((shard, bits)) } else { Err(Error::WrongCursor) }
     }
 
     /// The fingerprint of the index, and the shard and hash at which the scan continues.

@@ -174,6 +174,10 @@ impl Core {
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let path = match &operation {
+            Operation::Get { .. } if self.writer.feed.flushes.is_running() => {
+                self.updater.run(Work::Operation(operation), completion.take().expect(PENDING));
+                return self.reader.log.commit.request_commit();
+            }
             Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
             _ if self.writer.feed.wants_strings() => Ok(Path::Draft),
             Operation::Set { key, value } => {
@@ -213,8 +217,9 @@ impl Core {
     /// Runs an operation and blocks until its data is durable. A get of a durable value needs no completion.
     pub(super) fn execute(&self, operation: Operation) -> Result<Outcome> {
         let log = &self.reader.log;
-        let Operation::Get { key } = &operation else {
-            return wait(log, |completion| self.begin(operation, completion));
+        let key = match &operation {
+            Operation::Get { key } if !self.writer.feed.flushes.is_running() => key,
+            _ => return wait(log, |completion| self.begin(operation, completion)),
         };
         match self.reader.get(key)? {
             Some((result, sequence)) => wait_until_visible(log, sequence).and(result),

@@ -2,8 +2,9 @@
 //! record and points the index at that record. The response waits until the record is durable; the caller requests the
 //! commit.
 //!
-//! This direct path is only for strings that nobody watches. If a key has a head or has had a `WATCH`, or if the
-//! feed wants strings, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and the events.
+//! This direct path is only for strings that nobody watches. If a key has a head or has had a `WATCH`, if the feed
+//! wants strings, or during a flush, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and
+//! the events.
 //!
 //! Invariants:
 //! * the append and the index update happen under the shard's lock, before another thread can see the key;
@@ -25,6 +26,7 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
 use crate::error::{Error, Result};
 use crate::execution::feed::Feed;
+use crate::execution::listings::ExistsUntil;
 use crate::execution::moving::SHARD_KEY;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
@@ -122,7 +124,8 @@ impl Writer {
     /// feed was switched on then either sees the write, or the feed reports the write.
     #[inline]
     fn needs_draft(&self, key: &[u8], found: &Found) -> bool {
-        found.is_head() || self.feed.wants_strings() || self.feed.stamps.is_watched(key)
+        let feed = &*self.feed;
+        found.is_head() || feed.wants_strings() || feed.stamps.is_watched(key) || feed.flushes.is_running()
     }
 
     /// Raises the format version if older programs would misread a write. Call it before locking a shard.
@@ -182,6 +185,7 @@ impl Writer {
             response()
         })?;
         self.update_index(&mut shard, &found, &write, &placed);
+        self.feed.listings.note([&write].into_iter().map(existence_after));
         drop(shard);
         self.count_appended(placed.bytes);
         Ok(())
@@ -232,6 +236,7 @@ impl Writer {
             }
             response()
         })?;
+        self.feed.listings.note(batch.writes.iter().map(existence_after));
 
         for ((write, found), placed) in batch.writes.iter().zip(found).zip(&placed) {
             self.update_index(shards.of(found.hash), found, write, placed);
@@ -307,6 +312,10 @@ impl Writer {
             shard.removed_at = placed.sequence;
         }
     }
+}
+
+fn existence_after<'a>(write: &Write<'a>) -> (&'a [u8], ExistsUntil) {
+    (write.key, ExistsUntil::of(write.value.is_some(), write.expires_at))
 }
 
 /// 1 if the write creates its key, -1 if it removes the key, and 0 otherwise.

@@ -18,7 +18,7 @@ use super::paged::find_joined;
 use super::read::{Reader, part_with_hash};
 use super::record::Text;
 use super::response::wait_until_visible;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::execution::draft::{KeyPage, check_listed, collect_listed};
 use crate::interface::kind::Kind;
 use crate::interface::limits::MAX_PAGE_KEYS;
@@ -60,7 +60,7 @@ pub(super) fn scan(
 /// Implements [`Source::page_of_keys`](crate::Source::page_of_keys), and waits for nothing. A cursor of another index
 /// begins the scan again, because scripts keep their cursors across restarts.
 pub(super) fn page_of_keys(reader: &Reader, database: u8, cursor: u64, count: usize) -> Result<KeyPage> {
-    let is_own = |cursor: &Cursor| begin_of_cursor(&reader.index, cursor, SHARDS).is_ok();
+    let is_own = |cursor: &Cursor| cursor.position_in(reader.index.fingerprint(), SHARDS).is_ok();
     let after = Some(Cursor::from_number(cursor)).filter(|after| cursor != 0 && is_own(after));
     let scan = Scan { after, max_keys: count.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
     let (page, _) = read_page(reader, None, &scan, database.into()..usize::from(database) + 1, None)?;
@@ -152,12 +152,7 @@ pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
 
 /// The shard and the hash at which a page begins, in a scan of `shards` shards.
 fn begin_of(index: &Index, scan: &Scan, shards: usize) -> Result<(usize, u32)> {
-    scan.checked()?.map_or(Ok((0, 0)), |cursor| begin_of_cursor(index, cursor, shards))
-}
-
-fn begin_of_cursor(index: &Index, cursor: &Cursor, shards: usize) -> Result<(usize, u32)> {
-    let (shard, bits) = cursor.position_in(index.fingerprint())?;
-    if usize::from(shard) < shards { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
+    scan.checked()?.map_or(Ok((0, 0)), |cursor| cursor.position_in(index.fingerprint(), shards))
 }
 
 /// A record that a scan has read.

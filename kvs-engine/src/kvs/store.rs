@@ -18,6 +18,7 @@ use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
 use super::headroom::Headroom;
 use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::paged::{find_joined, join_events};
+use super::response::wait_until_visible;
 use super::verify::{Report, collections, online};
 use super::walk::walk;
 use super::{direct_read, open, prefetch, sample, scan, sets, show};
@@ -25,6 +26,7 @@ use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
 use crate::execution::draft::{Draft, Effects, Held, KeyPage, Writing};
 use crate::execution::feed::{Event, Feed};
+use crate::execution::listings::Listing;
 use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
 use crate::execution::program::Program;
 use crate::execution::round::Work;
@@ -276,7 +278,7 @@ impl KvStore {
 
     fn show_up_to(&self, sequence: u64, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let core = self.core();
-        if core.background.check_open().is_ok() {
+        if core.background.check_open().is_ok() && !core.writer.feed.flushes.is_running() {
             show::show(&core.updater, core.updater.limits.keys_within(keys), sequence, show);
         }
     }
@@ -649,6 +651,13 @@ impl KvsEngine for KvStore {
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         let spaces = database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1);
         Ok(self.scan_spaces(&scan.within(database), spaces)?.of_database(database))
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        let core = self.core();
+        let read_page = |scan: &Scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0);
+        let keys = core.writer.feed.listings.list(listing, &core.reader.clock, read_page)?;
+        wait_until_visible(&core.reader.log, core.reader.log.commit.appended_sequence()).map(|()| keys)
     }
 
     fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {

@@ -132,10 +132,10 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, cache_update, stamps, panic, .. } =
+        let Round { ran, changes, history, cache_update, stamps, flushes, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.share_cache(&mut draft, Writing::Patches);
-                draft.share_stamps(&feed.stamps);
+                draft.serve_clients(&feed.stamps, &feed.flushes);
                 draft.joins_events = feed.wants_values();
                 Round::run(draft, works(), admit, is_late)
             });
@@ -165,9 +165,11 @@ impl Updater {
             Ok(true) => {
                 cache_update.commit();
                 stamps.commit();
+                flushes.commit();
             }
             Ok(false) => {
                 stamps.commit();
+                flushes.commit();
                 let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);
                 respond_when_visible(&reader.log, sequence, result, completion);

@@ -28,6 +28,7 @@ use crate::error::{Error, Result};
 use crate::execution::announce::announce;
 use crate::execution::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
 use crate::execution::feed::Feed;
+use crate::execution::listings::ExistsUntil;
 use crate::execution::program::{Program, run_within_limits};
 use crate::interface::completion::Completion;
 use crate::interface::database::{PAGES, TRASH, is_internal, split, stored_key};
@@ -205,13 +206,13 @@ impl Database {
     }
 
     /// Reads a key's value, and whether the key has a change that is not durable. Returns `None` if the key may have a
-    /// type or an expiry.
+    /// type or an expiry, or during a flush.
     ///
     /// Reads the value first, and locks the shard afterwards. A writer keeps the shard locked while it changes the key
     /// and marks the key as pending. So if this read saw a change, either the key is marked as pending or the change is
     /// durable.
     pub(super) fn read_plain(&self, key: &[u8]) -> Result<Option<(Option<IVec>, bool)>> {
-        if !self.is_plain() {
+        if !self.is_plain() || self.feed.flushes.is_running() {
             return Ok(None);
         }
         let value = self.guarded(|| self.db.get(key))?;
@@ -241,7 +242,7 @@ impl Database {
         let list = |database| self.list_keys(database).inspect(|_| has_listed = true);
         let mut source = Listed::new(KnownSource { read, may_have_collections: self.has_types() }, list);
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
-        draft.share_stamps(&self.feed.stamps);
+        draft.serve_clients(&self.feed.stamps, &self.feed.flushes);
         let result = act(&mut draft);
         let Effects { changes: writes, expired, messages, .. } = draft.finish()?;
         drop(source);
@@ -254,6 +255,7 @@ impl Database {
         let mut queued = Queued::Read;
         if !writes.is_empty() {
             self.write(&writes)?;
+            self.feed.listings.note(writes.iter().map(ExistsUntil::after));
             let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
             queued = Queued::Write(writes.iter().map(bytes_of).sum::<usize>() as u64);
         }

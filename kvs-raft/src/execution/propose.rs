@@ -91,6 +91,7 @@ impl Proposer {
                     return self.append(term, batch, round).await;
                 }
                 round.stamps.commit();
+                round.flushes.commit();
                 batch.release_reads();
                 self.node.frontend.confirm_term(term, |confirmed| match confirmed {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
@@ -141,7 +142,8 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, stamps, proposal, seals, .. }) = (&*self.node, round);
+        let (node, Round { results, changes, cache_update, stamps, flushes, proposal, seals, .. }) =
+            (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -191,6 +193,7 @@ impl Proposer {
         self.sealed_in = seals.then_some(term);
         cache_update.commit();
         stamps.commit();
+        flushes.commit();
         Ok(())
     }
 }

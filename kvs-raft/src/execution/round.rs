@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
+use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::stamps::DraftStamps;
 use kvs_engine::{
     Action, Admission, CacheUpdate, Error, GroupFacts, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing,
@@ -43,6 +44,7 @@ pub(crate) struct Round {
     pub(crate) changes: Changes,
     pub(crate) cache_update: CacheUpdate,
     pub(crate) stamps: DraftStamps,
+    pub(crate) flushes: DraftFlushes,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
     /// Whether the entry seals the group.
@@ -92,7 +94,7 @@ impl Round {
                 may_have_watchers: &|| node.may_have_watchers(),
             },
             fence: &node.frontend.store.fence(),
-            stamps: &node.frontend.store.feed.stamps,
+            feed: &node.frontend.store.feed,
             read: |key: &[u8], wants_value| match overlay.get(key) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),
@@ -145,8 +147,8 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        let kvs_engine::Round { cache_update, stamps, .. } = round;
-        Ok(Self { results, have_effects, changes, cache_update, stamps, proposal, seals, took: elapsed() })
+        let kvs_engine::Round { cache_update, stamps, flushes, .. } = round;
+        Ok(Self { results, have_effects, changes, cache_update, stamps, flushes, proposal, seals, took: elapsed() })
     }
 
     /// Whether the entry of the round would have no change and no message.

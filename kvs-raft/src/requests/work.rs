@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
-use kvs_engine::stamps::Stamps;
+use kvs_engine::feed::Feed;
 use kvs_engine::{
     Admission, Attempt, Counting, Draft, Error, GroupFacts, Held, Hold, KeyPage, KnownSource, KvStore, Limits, Listed,
     Paged, Program, Result, Round, Work, Writing,
@@ -59,7 +59,7 @@ pub(crate) struct View<'f, R, L> {
     /// The store whose cache the round uses, and how it writes pages.
     pub(crate) cache: (&'f KvStore, Writing),
     pub(crate) group: GroupFacts<'f>,
-    pub(crate) stamps: &'f Arc<Stamps>,
+    pub(crate) feed: &'f Feed,
     pub(crate) read: R,
     pub(crate) list: L,
     pub(crate) page: &'f dyn Fn(u8, u64, usize) -> Result<KeyPage>,
@@ -86,7 +86,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
             fence,
             cache: (store, writing),
             group,
-            stamps,
+            feed,
             mut read,
             list,
             page,
@@ -131,10 +131,14 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         let source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
         let mut source = Counting { source, count };
         let round = panics::catch(|| {
-            Round::of_sets(&mut source, stamps, now, works.clone(), admit).unwrap_or_else(|| {
+            let of_sets = match feed.flushes.is_running() {
+                true => None,
+                false => Round::of_sets(&mut source, &feed.stamps, now, works.clone(), admit),
+            };
+            of_sets.unwrap_or_else(|| {
                 let mut draft = Draft::new(&mut source, limits, now);
                 store.share_cache(&mut draft, writing);
-                draft.share_stamps(stamps);
+                draft.serve_clients(&feed.stamps, &feed.flushes);
                 draft.prepare_for_entry(group);
                 Round::run(draft, works, admit, is_late)
             })

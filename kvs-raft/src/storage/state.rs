@@ -422,6 +422,7 @@ impl State {
         }
         if is_raw && self.load_ownership()? {
             self.store.feed.forget_history();
+            self.store.feed.forget_writes();
         } else {
             self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
         }

@@ -106,7 +106,7 @@ pub(super) fn serve_waiting_reads(client: &Client, buffers: &mut Buffers, now: I
 fn serve_reads(source: &Source, client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
     let mut progress = Progress::new(now);
     while admit(source.shortcut(), client, buffers, now) {
-        let (reads, ends) = source.next_batch(client, &buffers.reader, &buffers.pipeline);
+        let (reads, ends) = source.next_batch(&buffers.reader, &buffers.pipeline);
         if reads.is_empty() {
             break;
         }
@@ -157,17 +157,10 @@ impl Source {
     }
 
     /// The next reads. For the input, also the position after each read.
-    fn next_batch<'a>(
-        &self,
-        client: &Client,
-        reader: &'a RequestReader,
-        pipeline: &'a Pipeline,
-    ) -> (Reads<'a>, Vec<usize>) {
+    fn next_batch<'a>(&self, reader: &'a RequestReader, pipeline: &'a Pipeline) -> (Reads<'a>, Vec<usize>) {
         match self {
             Self::Waiting { is_confirmed } => (pipeline.waiting_reads(*is_confirmed), Vec::new()),
-            Self::Input { .. } => {
-                reader.leading_reads(&|key| client.shared.handler.value_bytes(key)).unwrap_or_default()
-            }
+            Self::Input { .. } => reader.leading_reads().unwrap_or_default(),
         }
     }
 

@@ -179,7 +179,6 @@ impl Intake {
             client.set_token_name(self.client.session.token_name());
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
-                .with_reply_memory(shared.handler.reply_memory_bytes())
                 .with_own_clock(!shared.handler.writes.is_of_group())
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
@@ -224,9 +223,7 @@ impl Intake {
                 self.client.shared.handler.writes.commit();
             }
             let is_authenticated = !self.client.session.is_unauthenticated();
-            let value_bytes =
-                |key: &[u8]| if is_authenticated { self.client.shared.handler.value_bytes(key) } else { 0 };
-            let Some(received) = buffers.reader.next(is_authenticated, &value_bytes) else {
+            let Some(received) = buffers.reader.next(is_authenticated) else {
                 self.await_rest_of_request(buffers, now);
                 return false;
             };

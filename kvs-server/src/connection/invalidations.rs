@@ -12,9 +12,9 @@ pub(super) fn inbox(buffers: &Buffers) -> Option<&Inbox> {
     buffers.pipeline.responses.resp_client.get()?.invalidations()
 }
 
-/// Whether a new invalidation would be held now. A command that runs one key at a time must be read to its end first.
+/// Whether a new invalidation would be held now.
 pub(super) fn wants_more(buffers: &Buffers) -> bool {
-    buffers.invalidations.is_none() && !buffers.reader.has_parts()
+    buffers.invalidations.is_none()
 }
 
 /// Holds the new invalidations. Returns whether the held ones may be written.

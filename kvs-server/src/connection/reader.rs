@@ -123,15 +123,10 @@ impl RequestReader {
         self.protocol
     }
 
-    /// The next request; `None` if more bytes must arrive. `value_bytes` returns an upper bound for the size of a
-    /// key's value.
-    pub(super) fn next(&mut self, is_authenticated: bool, value_bytes: &dyn Fn(&[u8]) -> usize) -> Option<Received> {
+    /// The next request; `None` if more bytes must arrive.
+    pub(super) fn next(&mut self, is_authenticated: bool) -> Option<Received> {
         self.frames.set_limit(if is_authenticated { self.frame_bytes } else { UNAUTHENTICATED_FRAME_BYTES });
-        if self.resp.is_some() {
-            self.next_command(is_authenticated, value_bytes)
-        } else {
-            self.next_line(is_authenticated)
-        }
+        if self.resp.is_some() { self.next_command(is_authenticated) } else { self.next_line(is_authenticated) }
     }
 
     /// See [`Session::set_disk_full`].
@@ -150,8 +145,8 @@ impl RequestReader {
     }
 
     /// See [`Session::leading_reads`]; `None` unless the connection uses RESP.
-    pub(super) fn leading_reads(&self, value_bytes: &dyn Fn(&[u8]) -> usize) -> Option<(Reads<'_>, Vec<usize>)> {
-        self.resp.as_deref().map(|(_, session)| session.leading_reads(self.frames.pending(), value_bytes))
+    pub(super) fn leading_reads(&self) -> Option<(Reads<'_>, Vec<usize>)> {
+        self.resp.as_deref().map(|(_, session)| session.leading_reads(self.frames.pending()))
     }
 
     /// See [`Session::leading_sets`]. Also returns the format of their replies.
@@ -222,16 +217,11 @@ impl RequestReader {
         Some(received)
     }
 
-    fn next_command(&mut self, is_authenticated: bool, value_bytes: &dyn Fn(&[u8]) -> usize) -> Option<Received> {
+    fn next_command(&mut self, is_authenticated: bool) -> Option<Received> {
         let (splitter, session) = &mut **self.resp.as_mut().expect("the protocol is RESP");
-        if session.has_parts() {
-            let part = session.next_part();
-            self.queued_bytes = session.held_bytes();
-            return part.map(Received::of);
-        }
         let limit_bytes = self.frames.limit_bytes();
         let next = splitter.next(self.frames.pending(), limit_bytes, |words| match words {
-            Some(words) => session.accept(words, limit_bytes, value_bytes),
+            Some(words) => session.accept(words, limit_bytes),
             None => Some(session.refuse_quotes()),
         });
         self.queued_bytes = session.held_bytes();
@@ -268,7 +258,7 @@ impl RequestReader {
 
     /// Whether the commands queued after `MULTI` use more than `CONNECTION_ALLOWANCE_BYTES`.
     pub(super) fn has_large_transaction(&self) -> bool {
-        self.queued_bytes > CONNECTION_ALLOWANCE_BYTES && !self.has_parts()
+        self.queued_bytes > CONNECTION_ALLOWANCE_BYTES
     }
 
     /// Discards the commands of a [large transaction](Self::has_large_transaction). `EXEC` then returns an error.
@@ -316,12 +306,7 @@ impl RequestReader {
 
     /// Whether there is input that has not become requests yet.
     pub(super) fn has_input(&self) -> bool {
-        self.pending_bytes() > 0 || self.has_parts()
-    }
-
-    /// Whether a command that runs one key at a time has further keys.
-    pub(super) fn has_parts(&self) -> bool {
-        self.resp.as_deref().is_some_and(|(_, session)| session.has_parts())
+        self.pending_bytes() > 0
     }
 
     /// Whether the read-ahead limit is reached, because the client sends requests without reading responses.

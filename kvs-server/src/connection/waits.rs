@@ -123,7 +123,7 @@ pub(super) fn write_messages(intake: &Intake, buffers: &mut Buffers) {
 
 /// Whether anything may be written before the next reply.
 fn may_write(Buffers { pipeline, writer, blocking, .. }: &Buffers) -> bool {
-    (blocking.is_some() || !pipeline.ends_with_barrier()) && writer.is_between_replies()
+    (blocking.is_some() || !pipeline.ends_with_barrier()) && !writer.has_unknown_outcome()
 }
 
 /// Waits until a wait needs another pass of the connection's loop.

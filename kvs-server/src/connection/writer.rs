@@ -8,7 +8,7 @@ use std::time::Instant;
 use futures::future::{BoxFuture, FutureExt as _};
 use kvs_commands::holds::Receipt;
 use kvs_commands::json::{BACKUP, WATCH};
-use kvs_commands::{Format, Label, ReadCommand, Replies, Request, Scope, Value, Wait};
+use kvs_commands::{Format, Label, ReadCommand, Request, Scope, Value, Wait};
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::watch::WatchLine;
 use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
@@ -30,8 +30,6 @@ use crate::waiting::watcher::{End, Watcher};
 pub(super) struct ResponseWriter {
     client: Arc<Client>,
     pub(super) output: Output,
-    /// The state of a RESP connection.
-    resp: Replies,
     /// `None` without the setting `redeliver`.
     pub(super) deliveries: Option<Box<Deliveries>>,
     /// The backup that is being sent. No request is accepted meanwhile.
@@ -72,7 +70,6 @@ impl ResponseWriter {
             deliveries: Deliveries::new(&client.shared),
             client,
             output: Output::default(),
-            resp: Replies::default(),
             backup: None,
             watch: None,
             has_unknown_outcome: false,
@@ -194,7 +191,7 @@ impl ResponseWriter {
         self.has_unknown_outcome |= error.is_some_and(|(code, _)| code == ErrorCode::OutcomeUnknown);
         if !self.has_unknown_outcome {
             let results = std::iter::repeat_n(result, request.count as usize);
-            results.for_each(|result| self.resp.write(format, result, self.output.tail()));
+            results.for_each(|result| format.write(result, self.output.tail()));
         }
     }
 
@@ -222,7 +219,7 @@ impl ResponseWriter {
         self.turn_bytes += value.map_or(0, <[u8]>::len);
         match format {
             ResponseFormat::Json(id, _) => Response::encode_value(value, id.as_ref(), self.output.tail()),
-            ResponseFormat::Resp(format) => Replies::write_value(*format, value, self.output.tail()),
+            ResponseFormat::Resp(format) => format.write_value(value, self.output.tail()),
             ResponseFormat::Http => unreachable!("an HTTP request never runs"),
         }
     }
@@ -299,11 +296,6 @@ impl ResponseWriter {
     /// Whether a backup or a watch is being sent.
     pub(super) fn is_streaming(&self) -> bool {
         self.backup.is_some() || self.is_watching()
-    }
-
-    /// Whether the output of a Redis client ends with a complete reply, so that a message may follow.
-    pub(super) fn is_between_replies(&self) -> bool {
-        !self.resp.is_inside_reply() && !self.has_unknown_outcome
     }
 
     /// Removes `count` bytes, which the stream has accepted, from the output.

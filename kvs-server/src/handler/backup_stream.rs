@@ -3,6 +3,7 @@
 //!
 //! Invariants:
 //! * a streamed backup passes the same checks as a backup on disk;
+//! * a backup has no part of a flush;
 //! * each backup runs on its own thread, and at most [`STREAM_PARTS`] parts wait in its channel. A slow client
 //!   therefore delays only that thread;
 //! * after the client has disconnected, the thread exits at the next part.
@@ -22,6 +23,7 @@ use kvs_protocol::{BackupEnd, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::flushes::{Flushes, Lease};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::limits::STREAM_PARTS;
 use crate::responses::reply::BackupParts;
@@ -33,16 +35,24 @@ type Part = Result<BackupPart, WireError>;
 /// # Errors
 /// [`ErrorCode::Busy`] while another backup is running. An engine without backups reports [`ErrorCode::NotSupported`],
 /// either here or as the only part of the stream.
-pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<BackupParts, WireError> {
+pub(super) fn begin(
+    store: &Arc<dyn Store>,
+    flushes: &Arc<Flushes>,
+    slots: &Arc<Semaphore>,
+) -> Result<BackupParts, WireError> {
     let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
     let store = Arc::clone(store);
-    spawn(slot, move |target| Ok(store.backup_into(target, &[IDENTITY_NAME])?.last_sequence))
+    let flushes = Arc::clone(flushes);
+    spawn(slot, move |target| {
+        target.stream.lock().unwrap_or_else(PoisonError::into_inner).pause = Some(flushes.pause(None)?);
+        store.backup_into(target, &[IDENTITY_NAME]).map(|backup| backup.last_sequence).map_err(for_client)
+    })
 }
 
 /// Streams the files that `write` creates, from a thread of its own. `write` returns their last sequence number.
 pub(super) fn spawn(
     slot: OwnedSemaphorePermit,
-    write: impl FnOnce(&dyn Storage) -> kvs_engine::Result<u64> + Send + 'static,
+    write: impl FnOnce(&StreamStorage) -> Result<u64, WireError> + Send + 'static,
 ) -> Result<BackupParts, WireError> {
     let (sender, parts) = channel(STREAM_PARTS);
     let thread = thread::Builder::new().name("kvs-backup".to_owned());
@@ -65,29 +75,33 @@ fn refusal(store: &dyn Store) -> WireError {
     }
 }
 
-fn run(write: impl FnOnce(&dyn Storage) -> kvs_engine::Result<u64>, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
-    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 };
+fn run(write: impl FnOnce(&StreamStorage) -> Result<u64, WireError>, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
+    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), pause: None, files: 0, bytes: 0, crc32c: 0 };
     let target = StreamStorage { stream: Arc::new(Mutex::new(stream)) };
-    let last = match write(&target) {
-        Ok(last_sequence) => {
-            let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
-            Ok(BackupPart::End(BackupEnd { files, bytes, crc32c, last_sequence }))
-        }
-        // The store has cancelled the backup, and the client may repeat it.
-        Err(ref error @ Error::Io { ref source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
-            Err(WireError::new(ErrorCode::NoSpace, error.to_string()))
-        }
-        Err(error) => Err(wire_error(&error)),
-    };
+    let last = write(&target).map(|last_sequence| {
+        let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
+        BackupPart::End(BackupEnd { files, bytes, crc32c, last_sequence })
+    });
     // The slot is released before the last part is sent, so that the client may then request the next backup.
     drop(slot);
     // The send fails only if the client has disconnected.
     let _ = sender.blocking_send(last);
 }
 
+/// The error of a stream for its client.
+pub(super) fn for_client(error: Error) -> WireError {
+    match &error {
+        // The store has cancelled the backup, and the client may repeat it.
+        Error::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
+            WireError::new(ErrorCode::NoSpace, error.to_string())
+        }
+        _ => wire_error(&error),
+    }
+}
+
 /// The storage into which the engine writes. It sends the files to the client as parts, in the order in which they are
 /// written.
-struct StreamStorage {
+pub(super) struct StreamStorage {
     stream: Arc<Mutex<Stream>>,
 }
 
@@ -97,6 +111,8 @@ struct Stream {
     /// Files that are held in memory until the engine renames them to their final name. These files are short
     /// manifests.
     staged: HashMap<String, Vec<u8>>,
+    /// Keeps flushes away until the first file, by which the engine has chosen the moment of the backup.
+    pause: Option<Lease>,
     files: u64,
     bytes: u64,
     crc32c: u32,
@@ -117,6 +133,7 @@ impl Stream {
     }
 
     fn begin(&mut self, name: &str) -> io::Result<()> {
+        self.pause = None;
         self.files += 1;
         self.send(BackupPart::File(name.to_owned()))
     }

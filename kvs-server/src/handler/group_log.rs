@@ -79,7 +79,8 @@ impl GroupLog {
     fn stream(&self, request: LogRequest) -> Result<Reply, WireError> {
         let busy = |_| WireError::new(ErrorCode::Busy, "too many clients read the log; try again later");
         let (slot, log) = (Arc::clone(&self.readers).try_acquire_owned().map_err(busy)?, self.clone());
-        backup_stream::spawn(slot, move |target| log.send(&request, target)).map(Reply::Backup)
+        backup_stream::spawn(slot, move |target| log.send(&request, target).map_err(backup_stream::for_client))
+            .map(Reply::Backup)
     }
 
     /// Writes the files of the response. Returns the index of the last applied entry.

@@ -4,13 +4,11 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error};
-use kvs_engine::Completion;
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::dynamic::Store;
-use kvs_engine::limits::MAX_PAGE_KEYS;
 use kvs_engine::stamps::NO_STAMP;
+use kvs_engine::{Completion, Listing, version_of};
 use kvs_protocol::names::Role;
-use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
 
 use super::all_keys::AllKeys;
@@ -54,8 +52,10 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        let stamp = self.store.feed().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
-        let version = self.store.version(key).map_err(|error| wire_error(&error))?;
+        let feed = self.store.feed();
+        let stamp = feed.as_ref().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
+        let stored = self.store.version(key).map_err(|error| wire_error(&error))?;
+        let version = if feed.is_some_and(|feed| feed.flushes.hides(key)) { version_of(None) } else { stored };
         self.responses
             .watched
             .add(WatchedKey { key: key.to_vec(), version, stamp }, &self.waiting.clients.registrations)
@@ -77,15 +77,12 @@ impl Host for ConnectionHost<'_> {
         self.all_keys.numbered_page(database, prefix, cursor, count)
     }
 
-    fn visit_keys(
-        &self,
-        database: u8,
-        pattern: &Pattern,
-        visit: &mut dyn FnMut(Vec<u8>) -> bool,
-    ) -> Result<(), WireError> {
-        let matcher = pattern.matcher();
-        let visit_page = |keys: Vec<Vec<u8>>| Ok(keys.into_iter().filter(|key| matcher.matches(key)).all(&mut *visit));
-        self.all_keys.visit(database, pattern.prefix(), MAX_PAGE_KEYS, visit_page)
+    fn visit_keys(&self, database: u8, visit: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<(), WireError> {
+        self.all_keys.visit(database, visit)
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>, WireError> {
+        self.all_keys.list_at_once(listing)
     }
 
     fn reply_memory_bytes(&self) -> usize {
@@ -96,18 +93,8 @@ impl Host for ConnectionHost<'_> {
         self.all_keys.count(database)
     }
 
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
-        let matcher = pattern.matcher();
-        self.all_keys.remove(
-            database,
-            pattern.prefix(),
-            &|key| matcher.matches(key),
-            &self.responses.peer(self.session.token_name()),
-        )
-    }
-
-    fn clear_all(&self) -> Result<(), WireError> {
-        self.all_keys.remove_all(&self.responses.peer(self.session.token_name()))
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
+        self.all_keys.remove(database, b"", &self.responses.peer(self.session.token_name()))
     }
 
     fn info(&self) -> Vec<Section> {

@@ -78,7 +78,7 @@ impl Reply {
     pub(crate) fn into_resp(self, format: Format) -> Result<Outcome, Failure> {
         match self {
             Self::Engine(Ok(outcome)) => format.open(outcome),
-            Self::Engine(Err(error)) => format.open_error(error),
+            Self::Engine(Err(error)) => Err(error.into()),
             Self::Failed(failure) => Err(failure),
             Self::Refused(error) => Err(error.into()),
             Self::Direct(_) | Self::Backup(_) | Self::Watch(_) => Err(internal_error().into()),

@@ -1,5 +1,6 @@
 //! Searches the transactions of Redis clients for dependency cycles, with `kvs_testing::list_append`. Clients of all
-//! members append unique elements through single commands, `MULTI`, `WATCH` and scripts, and pipeline their requests.
+//! members append unique elements through single commands, `MULTI`, `WATCH` and scripts, read them also through `KEYS` and
+//! `EXISTS`, and pipeline their requests.
 //!
 //! These tests kill and restart leaders. `random_faults.rs` and `partitions.rs` run the same check with their faults.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]

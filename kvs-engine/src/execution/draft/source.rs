@@ -136,7 +136,7 @@ pub trait Source {
         Ok(None)
     }
 
-    /// The number of keys in the index of a database, with the expired ones; `None` if the source has no index. Only a
+    /// The number of keys in the index of a database, with the expired ones; `None` if the keys must be read. Only a
     /// program that has locked all keys may call it.
     ///
     /// # Errors

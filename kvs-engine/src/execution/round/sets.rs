@@ -6,6 +6,7 @@
 use super::{Admission, History, MAX_BYTES, Ran, Round, Step, Work};
 use crate::error::Result;
 use crate::execution::draft::{CacheUpdate, Change, Held, Source};
+use crate::execution::flushes::DraftFlushes;
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
@@ -14,6 +15,7 @@ use crate::system::deadline;
 
 impl Round {
     /// Like [`run`](Self::run), on a draft of `source` at the time `now`. `None` if the requests need that draft.
+    /// No flush may be running.
     pub fn of_sets<'w>(
         source: &mut dyn Source,
         stamps: &Stamps,
@@ -50,6 +52,7 @@ impl Round {
             upkeep_keys: Vec::new(),
             cache_update: CacheUpdate::default(),
             stamps: DraftStamps::default(),
+            flushes: DraftFlushes::default(),
             has_missed: false,
             panic: None,
         })

@@ -55,19 +55,6 @@ async fn gets_of_large_values_let_other_connections_proceed() {
     }
 }
 
-#[tokio::test]
-async fn commands_with_many_keys_let_other_connections_proceed() {
-    const TURNS: usize = 40;
-    const KEYS: usize = TURNS * MAX_PIPELINE_REQUESTS;
-    let server = server_with(Limits::for_values(1024 * 1024), None);
-    // EXISTS produces output only after its last key. MGET produces a few bytes for each key.
-    for name in ["EXISTS", "MGET"] {
-        let command = format!("*{}\r\n${}\r\n{name}\r\n{}", KEYS + 1, name.len(), "$1\r\nk\r\n".repeat(KEYS));
-        let turns = turns_of_other_tasks(&server, &command).await;
-        assert!(turns >= TURNS / 2, "other tasks had {turns} turns during {name} of {KEYS} keys");
-    }
-}
-
 /// These requests are slow but produce almost no output, so only the time limit can end the turn.
 #[tokio::test]
 async fn slow_requests_let_other_connections_proceed() {

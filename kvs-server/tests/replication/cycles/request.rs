@@ -1,6 +1,7 @@
 //! `Request`: the Redis commands for one transaction, and the meaning of their reply.
 //!
 //! A list is stored as a string, with a space after each element. So `GET`, `MGET`, `APPEND` and `SET` all apply to it.
+//! A *named* list also has a key whose name contains the list, so `KEYS` and `EXISTS` can read it.
 
 use kvs_testing::list_append::{Element, Key, Operation, Outcome};
 use kvs_testing::resp::{Reply, is_error};
@@ -17,6 +18,13 @@ const SCRIPT: &str = "
     end
     return lists";
 
+/// Appends to a named list.
+const RENAMING_SCRIPT: &str = "
+    local old = redis.call('GET', KEYS[1]) or ''
+    redis.call('SET', KEYS[1], old .. ARGV[1])
+    redis.call('DEL', 'n' .. KEYS[1] .. ':' .. old)
+    redis.call('SET', 'n' .. KEYS[1] .. ':' .. old .. ARGV[1], '')";
+
 /// The way in which a transaction is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Form {
@@ -25,10 +33,22 @@ pub(super) enum Form {
     Multi,
     Script,
     WriteBack,
+    Renaming,
+    Keys,
+    Exists,
 }
 
 impl Form {
-    pub(super) const ALL: [Self; 5] = [Self::Single, Self::Mget, Self::Multi, Self::Script, Self::WriteBack];
+    pub(super) const ALL: [Self; 8] = [
+        Self::Single,
+        Self::Mget,
+        Self::Multi,
+        Self::Script,
+        Self::WriteBack,
+        Self::Renaming,
+        Self::Keys,
+        Self::Exists,
+    ];
 }
 
 pub(super) struct Request {
@@ -62,6 +82,26 @@ impl Request {
         Self { form: Form::Script, commands: vec![words], operations }
     }
 
+    pub(super) fn renaming(key: Key, element: Element) -> Self {
+        let words = vec!["EVAL".to_owned(), RENAMING_SCRIPT.to_owned(), "1".to_owned(), name(key), encode(&[element])];
+        Self { form: Form::Renaming, commands: vec![words], operations: vec![Operation::Append(key, element)] }
+    }
+
+    /// Reads named lists.
+    pub(super) fn keys(keys: &[Key]) -> Self {
+        Self { form: Form::Keys, commands: vec![vec!["KEYS".to_owned(), "nk*".to_owned()]], ..Self::mget(keys) }
+    }
+
+    /// Asks whether named lists still have the elements of earlier reads, none of which is empty.
+    pub(super) fn exists(operations: Vec<Operation>) -> Self {
+        let mut words = vec!["EXISTS".to_owned()];
+        for operation in &operations {
+            let Operation::Read(key, elements) = operation else { panic!("not a read: {operation:?}") };
+            words.push(format!("n{}:{}", name(*key), encode(elements)));
+        }
+        Self { form: Form::Exists, commands: vec![words], operations }
+    }
+
     /// Overwrites the first of the lists that were read after `WATCH`, with one more element. The reads belong to the
     /// transaction, because `EXEC` commits only if they are still current.
     pub(super) fn write_back(mut operations: Vec<Operation>, element: Element) -> Self {
@@ -78,6 +118,18 @@ impl Request {
             (_, None | Some(Reply::Error(_))) => return Outcome::Unknown,
             (Form::WriteBack, Some(Reply::Nil)) => return Outcome::Aborted,
             (Form::WriteBack, Some(Reply::Array(_))) => return Outcome::Committed(now),
+            (Form::Renaming, Some(Reply::Nil)) => return Outcome::Committed(now),
+            (Form::Exists, Some(Reply::Number(found))) if found == i64::try_from(self.operations.len()).unwrap() => {
+                return Outcome::Committed(now);
+            }
+            // The reply does not tell which list has grown.
+            (Form::Exists, Some(Reply::Number(_))) => {
+                self.operations.clear();
+                return Outcome::Aborted;
+            }
+            (Form::Keys, Some(Reply::Array(names))) => {
+                self.operations.iter().map(|read| list_among(&names, read.key())).collect()
+            }
             (Form::Single, Some(reply)) => vec![reply],
             (_, Some(Reply::Array(results))) if results.len() == self.operations.len() => results,
             (_, Some(reply)) => panic!("{:?} returned {reply:?}", self.commands),
@@ -109,6 +161,18 @@ fn in_multi(commands: impl IntoIterator<Item = Vec<String>>) -> Vec<Vec<String>>
 
 fn name(key: Key) -> String {
     format!("k{key}")
+}
+
+/// A named list, as `GET` would return it.
+fn list_among(names: &[Reply], key: Key) -> Reply {
+    let prefix = format!("n{}:", name(key));
+    let mut lists = names.iter().filter_map(|name| match name {
+        Reply::Bulk(name) => name.strip_prefix(prefix.as_bytes()),
+        other => panic!("not a name: {other:?}"),
+    });
+    let list = lists.next().map_or(Reply::Nil, |list| Reply::Bulk(list.to_vec()));
+    assert_eq!(lists.next(), None, "KEYS has found two names of the list {key}");
+    list
 }
 
 fn encode(elements: &[Element]) -> String {

@@ -2,6 +2,7 @@
 //!
 //! The clients use one set of keys at a time, and then move to the next set, so that the lists stay short. Most
 //! operations go to the set's busy keys. `WATCH` uses the quiet keys, because it would rarely commit on a busy one.
+//! `KEYS` and `EXISTS` read the named keys.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::support::{Over, until};
 
 const BUSY_KEYS: u64 = 4;
 const QUIET_KEYS: u64 = 6;
-const KEYS_OF_SET: u64 = BUSY_KEYS + QUIET_KEYS;
+const NAMED_KEYS: u64 = 2;
+const KEYS_OF_SET: u64 = BUSY_KEYS + QUIET_KEYS + NAMED_KEYS;
 const APPENDS_OF_SET: u64 = 200;
 /// Without `WATCH`, one in this many operations goes to a quiet key.
 const QUIET_ODDS: u64 = 16;
@@ -118,10 +120,29 @@ impl<'a> Workload<'a> {
             return connection.append_with_watch(&[self.quiet_key(random), self.quiet_key(random)], self.element());
         }
 
+        if random.one_in(8) {
+            return self.read_names(connection);
+        }
+
         let mut requests: Vec<_> =
             (0..=random.below(MAX_REQUESTS_OF_PIPELINE)).map(|_| self.request(mix, random)).collect();
         let gap = if random.one_in(4) { GAP } else { Duration::ZERO };
         connection.pipeline(&mut requests, gap)
+    }
+
+    /// Sends `KEYS`, and then `EXISTS` for the names that it has found. Returns whether `KEYS` has succeeded.
+    fn read_names(&self, connection: &mut Connection<'_>) -> bool {
+        let mut listing = [Request::keys(&self.named_keys())];
+        if !connection.pipeline(&mut listing, Duration::ZERO) {
+            return false;
+        }
+
+        let [Request { operations: mut reads, .. }] = listing;
+        reads.retain(|read| matches!(read, Operation::Read(_, elements) if !elements.is_empty()));
+        if !reads.is_empty() {
+            connection.pipeline(&mut [Request::exists(reads)], Duration::ZERO);
+        }
+        true
     }
 
     fn request(&self, mix: Mix, random: &mut Random) -> Request {
@@ -130,6 +151,7 @@ impl<'a> Workload<'a> {
             0 => Request::multi(places.map(|_| self.operation(mix, random)).collect()),
             1..=3 if mix == Mix::All => Request::script(places.map(|_| self.operation(mix, random)).collect()),
             4 => Request::mget(&places.map(|_| self.key(random)).collect::<Vec<_>>()),
+            5 if mix == Mix::All => Request::renaming(self.named_keys()[usize::from(random.one_in(2))], self.element()),
             _ => Request::single(self.operation(mix, random)),
         }
     }
@@ -160,6 +182,11 @@ impl<'a> Workload<'a> {
 
     fn quiet_key(&self, random: &mut Random) -> Key {
         self.current_set() * KEYS_OF_SET + BUSY_KEYS + random.below(QUIET_KEYS)
+    }
+
+    fn named_keys(&self) -> Vec<Key> {
+        let end = (self.current_set() + 1) * KEYS_OF_SET;
+        (end - NAMED_KEYS..end).collect()
     }
 
     fn read_all_keys(&self) {
