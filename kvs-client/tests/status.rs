@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use kvs_testing::resp::{Client, ok};
 use kvs_testing::{Group, ServerProcess, Timers, clean_command};
 use tempfile::tempdir;
 
@@ -121,5 +122,22 @@ fn a_refused_reload_is_named_until_the_file_is_valid() {
     wait_for_status(&server, "degraded: ", "warning: changed settings");
 
     std::fs::write(&file, "log: {level: info}").unwrap();
+    wait_for_status(&server, "ok: ", "server: ");
+}
+
+#[test]
+fn a_cache_that_is_full_of_keys_without_an_expiry_names_its_setting() {
+    let here = tempdir().unwrap();
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=33554432"];
+    let server = Server::start_with(&here.path().join("data"), &flags);
+    let mut client = Client::connect(server.addr);
+    let page = "x".repeat(1_000_000);
+
+    for key in 0..36 {
+        assert_eq!(client.ask(&["SET", &key.to_string(), &page]), ok());
+    }
+    wait_for_status(&server, "degraded: ", "cache.onlyExpiring");
+
+    assert_eq!(client.run("FLUSHDB"), ok());
     wait_for_status(&server, "ok: ", "server: ");
 }

@@ -433,6 +433,11 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         false
     }
 
+    /// Whether a limit is exceeded, and the rest of the [cache](crate::cache) stays because it has no expiry.
+    fn is_eviction_blocked(&self) -> bool {
+        false
+    }
+
     /// Like [`enqueue`](Self::enqueue) and [`run`](Self::run), for a request that may wait for others, to share their
     /// round. If the size of its reply is open, it also waits while other replies hold too much memory. Returns whether
     /// the caller must call [`run_queued`](Self::run_queued).

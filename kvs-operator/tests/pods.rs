@@ -209,6 +209,20 @@ fn the_limits_of_a_request_reach_the_server_as_variables() {
 }
 
 #[test]
+fn only_a_written_rule_for_keys_without_an_expiry_reaches_the_server() {
+    let variables = |spec: &str| {
+        let set = stateful_set(&valid(&store_with(spec)), &Observed::default());
+        serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"].take()
+    };
+    let databases = serde_json::json!({"name": "KVS_CACHE_DATABASES", "value": "1"});
+    assert_eq!(variables("{cache: {databases: [1]}}"), serde_json::json!([databases]));
+    assert_eq!(
+        variables("{cache: {databases: [1], onlyExpiring: false}}"),
+        serde_json::json!([{"name": "KVS_CACHE_ONLY_EXPIRING", "value": "false"}, databases])
+    );
+}
+
+#[test]
 fn the_round_trip_reaches_only_replicated_servers_and_only_as_a_variable() {
     let template = |spec: &str| {
         let set = stateful_set(&valid(&store_with(spec)), &Observed::default());

@@ -208,7 +208,7 @@ pub struct CacheConfig {
     /// The size of all data, cache or not, above which the cache is evicted.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_data_bytes: Option<u64>,
-    /// Whether only keys with an expiry are evicted.
+    /// Whether only keys with an expiry are evicted. If unset, the strings under `prefixes` are evicted too.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub only_expiring: Option<bool>,
 }

@@ -38,20 +38,27 @@ pub fn split_name(name: &str) -> Option<(u8, &str)> {
     Some((database.strip_prefix("db")?.parse().ok()?, key))
 }
 
-/// The warning for a cache of these databases and prefixes, if it covers a key that one of the `names` stands for.
+/// The warning for a cache of these databases and prefixes, if it can evict keys without an expiry beside a queue that
+/// one of the `names` stands for.
 #[must_use]
 pub fn cache_warning<'a>(
     names: impl Iterator<Item = &'a String>,
     databases: &[u8],
     prefixes: &[Vec<u8>],
+    only_expiring: Option<bool>,
 ) -> Option<String> {
+    let (databases, example) = match only_expiring {
+        None => (&[][..], "the id counter of BullMQ"),
+        Some(false) => (databases, "the job hashes of BullMQ and RQ"),
+        Some(true) => return None,
+    };
     let is_covered = |(database, key): (u8, &str)| {
         databases.contains(&database) || prefixes.iter().any(|prefix| overlaps(key.as_bytes(), prefix))
     };
     let mut covered = names.filter(|name| !name.is_empty() && split_name(name).is_some_and(is_covered));
     Some(format!(
         "the cache covers the queue {}. Its list, sorted set or stream is never evicted, but other keys of its library \
-         can be, such as the job hashes of BullMQ and RQ; give the cache a database or a prefix of its own",
+         can be, such as {example}; give the cache a database or a prefix of its own",
         covered.next()?
     ))
 }
@@ -67,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_cache_covers_a_queue_by_its_database_or_by_a_prefix() {
-        let warns = |name: &str| cache_warning([name.to_owned()].iter(), &[1], &[b"app:cache:".to_vec()]).is_some();
+        let warns = |name: &str| cache_warning([name.to_owned()].iter(), &[1], &[b"app:cache:".to_vec()], Some(false)).is_some();
         assert_eq!(["db1=celery", "app:cache:jobs", "db2=app:*", "*"].map(warns), [true; 4]);
         assert_eq!(["celery*", "db2=celery", "app:", "app:queue:*", ""].map(warns), [false; 5]);
     }

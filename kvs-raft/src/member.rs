@@ -236,14 +236,14 @@ fn trims(queue: Arc<Queue>, ownership: Arc<Ownership>) -> impl Fn(Trim, Completi
 /// Sends evictions the way of expired keys. So any member whose volume runs short evicts for the whole group.
 fn evictions(queue: &Arc<Queue>, ownership: &Arc<Ownership>, local: &Arc<LocalState>) -> ReplicateEviction {
     let (queue, ownership, local) = (Arc::clone(queue), Arc::clone(ownership), Arc::clone(local));
-    Arc::new(move |Evict(mut keys), completion| {
+    Arc::new(move |mut eviction: Evict, completion| {
         // No eviction reaches a store that is being replaced, so its evictor would empty the cache of the group.
         if local.is_receiving() {
             return completion.complete(Err(Error::Closed));
         }
         let fence = ownership.fence();
-        keys.retain(|key| fence.admits(key));
-        queue.push(Work::Program(Box::new(Evict(keys))), Origin::Local, completion);
+        eviction.keys.retain(|key| fence.admits(key));
+        queue.push(Work::Program(Box::new(eviction)), Origin::Local, completion);
         queue.wake();
     })
 }
@@ -293,7 +293,7 @@ mod tests {
         let evict = evictions(&Arc::default(), &Arc::default(), &local);
         let store = CurrentStore::open(data.path(), data.path(), Options::default(), local, Arc::default()).unwrap();
         let (received, (sender, results)) = (store.new_directory().unwrap(), std::sync::mpsc::channel());
-        evict(Evict(vec![b"view".to_vec()]), Completion::call(move |result| drop(sender.send(result))));
+        evict(Evict::all(vec![b"view".to_vec()]), Completion::call(move |result| drop(sender.send(result))));
         assert_eq!(results.try_recv(), Ok(Err(Error::Closed)));
         store.replace(received).unwrap();
         assert!(!store.local.is_receiving());

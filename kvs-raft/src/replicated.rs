@@ -409,6 +409,10 @@ impl KvsEngine for ReplicatedStore {
         store.options.cache.is_some() && store.get().awaits_eviction(keys)
     }
 
+    fn is_eviction_blocked(&self) -> bool {
+        self.shared.frontend.store.get().is_eviction_blocked()
+    }
+
     fn kick(&self) {
         self.shared.frontend.queue.wake();
     }

@@ -186,6 +186,13 @@ impl Handler {
         self.store.is_full()
     }
 
+    /// Adds the setting to the message of a refused write, if the cache could free space with another value of it.
+    pub(crate) fn explain_refusal(&self, code: ErrorCode, message: &mut String) {
+        if code == ErrorCode::NoSpace && self.store.is_eviction_blocked() {
+            message.push_str("; the cache keeps its keys without an expiry unless cache.onlyExpiring is false");
+        }
+    }
+
     /// An estimate of the number of keys of each type. Blocks only briefly, even if the disk hangs.
     pub(crate) fn keys_by_type(&self) -> key_types::Counts {
         self.key_types.counts(&self.store, |job| self.spawn_slow(job))

@@ -173,10 +173,11 @@ fn open_member(
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
+    let unexpiring = options.cache.as_ref().map(|cache| cache.unexpiring.clone()).unwrap_or_default();
     let read_batch: kvs_raft::ReadProgram =
         Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
             Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
-            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json) => Ok(Box::new(eviction)),
+            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json, &unexpiring) => Ok(Box::new(eviction)),
             Err(_) if let Some(trim) = kvs_engine::collection::Trim::from_json(json) => Ok(Box::new(trim)),
             // A member that has just lost the leadership may forward a step of its housekeeping.
             Err(_) if let Some(retire) = kvs_engine::collection::Retire::from_json(json) => Ok(Box::new(retire)),

@@ -159,7 +159,7 @@ fn a_history_names_expiry_eviction_and_flush_and_has_no_values_unasked() {
     single.succeed("--db 1 set key cached");
     fill(&single, 0..127);
     single.kill();
-    let flags = ["--cache-databases", "1", "--cache-max-data-bytes", "33554432"];
+    let flags = ["--cache-databases", "1", "--cache-max-data-bytes", "33554432", "--cache-only-expiring=false"];
     let server = ready(Server::start_member(&scene.path("data"), &Group::of(1), 0, &flags));
     let (_archiver, mut client) = (scene.archive(&server, "1d"), Client::connect(server.addr));
     client.ask(&[&b"SET"[..], b"\xff\"", b"key"]);

@@ -131,7 +131,7 @@ fn writes_that_a_full_redis_refuses_fail_the_move() {
 fn a_store_that_evicts_the_copies_fails_the_move() {
     let directory = tempfile::tempdir().unwrap();
     let redis = Redis::start(directory.path(), &[]);
-    let flags = ["--cache-databases=0", "--cache-max-data-bytes=33554432"];
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=33554432", "--cache-only-expiring=false"];
     let server = Server::start_with(&directory.path().join("data"), &flags);
     let follower = Follower::start(&server, redis.addr, &[]);
     run_commands(redis.addr, "EVAL \"for i = 1, 80 do redis.call('SET', i, string.rep('v', 500000)) end\" 0");

@@ -29,8 +29,8 @@ pub struct Cache {
     pub databases: Vec<u8>,
     /// The keys with one of these prefixes, in any database.
     pub prefixes: Vec<Vec<u8>>,
-    /// Whether a key without an expiry stays.
-    pub only_expiring: bool,
+    /// Which keys without an expiry stay.
+    pub unexpiring: Unexpiring,
     /// Selects further keys that stay.
     pub keeps: Option<KeepsKey>,
     /// The size of all live records above which the cache is evicted; `None` to keep a share of the volume free instead.
@@ -43,6 +43,25 @@ pub struct Cache {
     pub replicate: Option<ReplicateEviction>,
 }
 
+/// What happens to the keys of a [`Cache`] that have no expiry.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Unexpiring {
+    /// They are evicted like the others.
+    #[default]
+    Evicted,
+    /// They stay, except the strings with one of these prefixes.
+    KeptExceptStrings(Vec<Vec<u8>>),
+}
+
+impl Unexpiring {
+    /// Whether a stored key of this type stays because it has no expiry.
+    pub(crate) fn spares(&self, stored: &[u8], kind: Kind, expires_at: Option<u64>) -> bool {
+        let Self::KeptExceptStrings(prefixes) = self else { return false };
+        let is_excepted = kind == Kind::String && has_prefix(split(stored).1, prefixes);
+        expires_at.is_none() && !is_excepted
+    }
+}
+
 /// See [`Cache::keeps`]. It gets the database, the name and the type of a key.
 pub type KeepsKey = Arc<dyn Fn(u8, &[u8], Kind) -> bool + Send + Sync>;
 
@@ -50,25 +69,34 @@ pub type KeepsKey = Arc<dyn Fn(u8, &[u8], Kind) -> bool + Send + Sync>;
 pub type ReplicateEviction = Arc<dyn Fn(Evict, Completion) + Send + Sync>;
 
 impl Cache {
-    /// Whether a stored key with this type and expiry may be evicted.
-    pub(crate) fn may_evict(&self, stored: &[u8], kind: Kind, expires_at: Option<u64>) -> bool {
+    /// Whether a stored key of this type may be evicted if it has an expiry.
+    pub(crate) fn covers(&self, stored: &[u8], kind: Kind) -> bool {
         let (database, key) = split(stored);
         let is_kept = || self.keeps.as_ref().is_some_and(|keeps| keeps(database, key, kind));
-        (expires_at.is_some() || !self.only_expiring) && self.has(stored) && !is_kept()
+        self.has(stored) && !is_kept()
     }
 
     /// Whether a stored key is named as cache.
     #[must_use]
     pub fn has(&self, stored: &[u8]) -> bool {
         let (database, key) = split(stored);
-        let is_named = self.databases.contains(&database) || self.prefixes.iter().any(|start| key.starts_with(start));
+        let is_named = self.databases.contains(&database) || has_prefix(key, &self.prefixes);
         is_named && !is_internal(stored) && !stored.starts_with(GROUP_PREFIX)
     }
 }
 
-/// Removes these stored keys, and reports those that existed on [`EVICTED_CHANNEL`].
+fn has_prefix(key: &[u8], prefixes: &[Vec<u8>]) -> bool {
+    prefixes.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Removes keys, and reports each of them on [`EVICTED_CHANNEL`].
 #[derive(Debug, Clone)]
-pub struct Evict(pub Vec<Vec<u8>>);
+pub struct Evict {
+    /// The stored keys.
+    pub keys: Vec<Vec<u8>>,
+    /// The rule of the store that runs the program. A key may have lost its expiry since it was chosen.
+    pub unexpiring: Unexpiring,
+}
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,17 +105,23 @@ struct Json {
 }
 
 impl Evict {
+    /// Evicts these stored keys, with or without an expiry.
+    #[must_use]
+    pub const fn all(keys: Vec<Vec<u8>>) -> Self {
+        Self { keys, unexpiring: Unexpiring::Evicted }
+    }
+
     /// The inverse of [`Program::to_json`]; `None` for another program.
     #[must_use]
-    pub fn from_json(json: &RawValue) -> Option<Self> {
+    pub fn from_json(json: &RawValue, unexpiring: &Unexpiring) -> Option<Self> {
         let Json { evict } = serde_json::from_str(json.get()).ok()?;
-        Some(Self(evict.into_iter().map(|Key(key)| key).collect()))
+        Some(Self { keys: evict.into_iter().map(|Key(key)| key).collect(), unexpiring: unexpiring.clone() })
     }
 }
 
 impl Program for Evict {
     fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
-        Some(self.0.iter().map(|key| Cow::Borrowed(&key[..])).collect())
+        Some(self.keys.iter().map(|key| Cow::Borrowed(&key[..])).collect())
     }
 
     fn is_read_only(&self) -> bool {
@@ -100,8 +134,9 @@ impl Program for Evict {
     }
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
-        for key in &self.0 {
-            if draft.remove(key)? {
+        for key in &self.keys {
+            let is_spared = draft.peek(key)?.is_some_and(|held| self.unexpiring.spares(key, held.kind, held.expires_at));
+            if !is_spared && draft.remove(key)? {
                 draft.publish(EVICTED_CHANNEL.to_vec(), key.clone());
             }
         }
@@ -109,11 +144,11 @@ impl Program for Evict {
     }
 
     fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&Json { evict: self.0.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
+        to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
     }
 
     fn to_operation(&self) -> (Operation, Conversion) {
-        let removals = self.0.iter().map(|key| Mutation::Remove { key: key.clone() });
+        let removals = self.keys.iter().map(|key| Mutation::Remove { key: key.clone() });
         (Operation::Batch(removals.collect()), Box::new(|result| result))
     }
 }
@@ -136,8 +171,8 @@ mod tests {
 
     #[test]
     fn an_eviction_keeps_its_form_between_members() {
-        let json = Evict(vec![b"a".to_vec(), vec![0xff]]).to_json();
+        let json = Evict::all(vec![b"a".to_vec(), vec![0xff]]).to_json();
         assert_eq!(json.get(), r#"{"evict":["a",{"base64":"/w=="}]}"#);
-        assert_eq!(Evict::from_json(&json).unwrap().0, [b"a".to_vec(), vec![0xff]]);
+        assert_eq!(Evict::from_json(&json, &Unexpiring::Evicted).unwrap().keys, [b"a".to_vec(), vec![0xff]]);
     }
 }

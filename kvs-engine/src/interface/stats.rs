@@ -65,6 +65,9 @@ pub struct Stats {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction_cause: Option<EvictionCause>,
+    /// The setting that keeps the rest of the cache from being evicted, while a limit is exceeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eviction_blocked_by: Option<&'static str>,
     /// Memory of the cached nodes of collections, and that of their journals, in bytes.
     #[doc(hidden)]
     #[serde(skip)]

@@ -255,6 +255,10 @@ impl Core {
         }
     }
 
+    pub(super) fn is_eviction_blocked(&self) -> bool {
+        self.writer.headroom.as_ref().is_some_and(|headroom| headroom.is_blocked())
+    }
+
     pub(super) fn stats(&self) -> Stats {
         let Compactor { log, usage, checkpointer, options, counters, .. } = &self.compactor;
         // Read the counters first, so that the sizes include the effect of every counted compaction and checkpoint.
@@ -279,6 +283,7 @@ impl Core {
             syncs,
             compacting: usage.is_compacting.load(Ordering::Relaxed),
             read_only: log.space.check_growth() == Err(Error::NoSpace),
+            eviction_blocked_by: self.is_eviction_blocked().then_some("cache.onlyExpiring"),
             append_stall_us: log.commit.stall_us(),
             checkpoints,
             collection_bytes: Some(self.updater.nodes.node_and_journal_bytes()),

@@ -39,6 +39,8 @@ pub(super) struct Evictor<'a> {
     compactor: &'a Compactor,
     /// For each segment that was searched, the sequence of its oldest key of the cache; `u64::MAX` if it has none.
     oldest: HashMap<u64, u64>,
+    /// The segments whose last search has found a key that stays only because it has no expiry.
+    with_spared_keys: HashSet<u64>,
     collections_evicted_at: Option<Instant>,
     /// The id and the filled part of the active segment when it had nothing to evict.
     searched_in_vain: Option<(u64, u64)>,
@@ -52,6 +54,7 @@ impl<'a> Evictor<'a> {
             remover,
             compactor,
             oldest: HashMap::new(),
+            with_spared_keys: HashSet::new(),
             collections_evicted_at: None,
             searched_in_vain: None,
             logged_causes: HashSet::new(),
@@ -60,7 +63,10 @@ impl<'a> Evictor<'a> {
 
     /// Takes one turn if space or memory is short. Wakes the background thread for the next one.
     pub(super) fn take_turn(&mut self) {
-        let Some(shortage) = self.headroom.measure() else { return self.headroom.set_freeing(true) };
+        let Some(shortage) = self.headroom.measure() else {
+            self.headroom.set_blocked(false);
+            return self.headroom.set_freeing(true);
+        };
         let has_freed = self.free(shortage).unwrap_or_else(|error| {
             tracing::debug!(%error, "could not evict keys; will retry");
             false
@@ -83,6 +89,10 @@ impl<'a> Evictor<'a> {
                 || self.evict_oldest()?
                 || self.evict_busy()?
                 || self.awaits_sweep(LAST_SWEEP_TIME)?);
+        if needs_eviction && !has_evicted {
+            self.headroom.set_blocked(!self.with_spared_keys.is_empty());
+        }
+
         let has_compacted = missing_bytes > 0 && self.compactor.free_space()?;
         Ok(has_evicted || has_garbage && has_compacted)
     }
@@ -117,6 +127,7 @@ impl<'a> Evictor<'a> {
     fn evict_oldest(&mut self) -> Result<bool> {
         let _running = self.remover.background.begin_job();
         let mut segments = self.remover.reader.log.segments.all();
+        self.with_spared_keys = segments.iter().map(|it| it.id).filter(|id| self.with_spared_keys.contains(id)).collect();
         segments.retain(|segment| segment.sealed.get().is_some() && !segment.is_damaged());
         let known = std::mem::take(&mut self.oldest);
         self.oldest.extend(segments.iter().filter_map(|segment| Some((segment.id, *known.get(&segment.id)?))));
@@ -127,12 +138,17 @@ impl<'a> Evictor<'a> {
             };
             // A segment that can't be read must not keep the others from being evicted.
             self.oldest.insert(segment.id, u64::MAX);
+            self.with_spared_keys.remove(&segment.id);
             let (mut keys, mut oldest, mut has_collections) = (Vec::new(), u64::MAX, false);
             let (cache, mut last_offset) = (&self.headroom.cache, 0);
             self.remover.search(
                 segment,
-                |part| cache.may_evict(&part.key, part.element.client_kind(), part.element.expires_at),
+                |part| cache.covers(&part.key, part.element.client_kind()),
                 |part, offset, sequence| {
+                    if cache.unexpiring.spares(&part.key, part.element.client_kind(), part.element.expires_at) {
+                        self.with_spared_keys.insert(segment.id);
+                        return Ok(());
+                    }
                     last_offset = offset;
                     (oldest, has_collections) =
                         (oldest.min(sequence), has_collections || part.element.kind != Kind::String);
@@ -172,14 +188,20 @@ impl<'a> Evictor<'a> {
             return Ok(false);
         }
         let (mut seen, mut keys) = (HashSet::new(), Vec::new());
+        let cache = &self.headroom.cache;
+        self.with_spared_keys.remove(&active.id);
         self.remover.each_part(&active, |part, _, _| {
             let key = &part.key[..];
-            let is_new = part.element.kind != Kind::String && self.headroom.cache.has(key) && seen.insert(key.to_vec());
+            let is_new = part.element.kind != Kind::String && cache.has(key) && seen.insert(key.to_vec());
             if is_new
                 && let Some(held) = reader.find(reader.index.hash(key), key, false)?.held
-                && self.headroom.cache.may_evict(key, held.client_kind(), held.expires_at)
+                && cache.covers(key, held.client_kind())
             {
-                keys.push(key.to_vec());
+                if cache.unexpiring.spares(key, held.client_kind(), held.expires_at) {
+                    self.with_spared_keys.insert(active.id);
+                } else {
+                    keys.push(key.to_vec());
+                }
             }
             Ok(())
         })?;
@@ -197,15 +219,16 @@ impl<'a> Evictor<'a> {
 
     fn evict_all(&mut self, keys: &[Vec<u8>], has_collections: bool) -> Result<()> {
         self.headroom.set_freeing(true);
-        keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(Evict(keys.to_vec())))?;
+        keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(keys.to_vec()))?;
         self.collections_evicted_at = has_collections.then(Instant::now);
         Ok(())
     }
 
-    fn evict(&self, keys: Evict) -> Result<()> {
+    fn evict(&self, keys: Vec<Vec<u8>>) -> Result<()> {
+        let eviction = Evict { keys, unexpiring: self.headroom.cache.unexpiring.clone() };
         self.remover.await_removal(|completion| match &self.headroom.cache.replicate {
-            Some(replicate) => replicate(keys, completion),
-            None => self.remover.updater.run(Work::Program(Box::new(keys)), completion),
+            Some(replicate) => replicate(eviction, completion),
+            None => self.remover.updater.run(Work::Program(Box::new(eviction)), completion),
         })?;
         Ok(())
     }

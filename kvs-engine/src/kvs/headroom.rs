@@ -50,12 +50,15 @@ pub(super) struct Headroom {
     free_steps: AtomicU64,
     /// Whether the evictor has freed something at its last attempt.
     is_freeing: AtomicBool,
+    /// Whether the evictor, during the present shortage, has found only keys that stay because they have no expiry.
+    is_blocked: AtomicBool,
 }
 
 impl Headroom {
     pub(super) fn new(cache: Cache, log: Arc<StoreLog>, usage: Arc<Usage>, segment_bytes: u64) -> Self {
         let (unmeasured_bytes, free_steps) = (AtomicU64::new(0), AtomicU64::new(u64::MAX));
-        Self { cache, log, usage, segment_bytes, unmeasured_bytes, free_steps, is_freeing: AtomicBool::new(true) }
+        let (is_freeing, is_blocked) = (AtomicBool::new(true), AtomicBool::new(false));
+        Self { cache, log, usage, segment_bytes, unmeasured_bytes, free_steps, is_freeing, is_blocked }
     }
 
     /// Counts appended bytes. Returns whether the evictor has work.
@@ -122,6 +125,14 @@ impl Headroom {
 
     pub(super) fn set_freeing(&self, is_freeing: bool) {
         self.is_freeing.store(is_freeing, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.store(is_blocked, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.is_blocked.load(Ordering::Relaxed)
     }
 
     /// Whether writes to the cache must wait.

@@ -576,6 +576,10 @@ impl KvsEngine for KvStore {
         self.core().writer.headroom.as_ref().is_some_and(|headroom| headroom.holds(keys))
     }
 
+    fn is_eviction_blocked(&self) -> bool {
+        self.core().is_eviction_blocked()
+    }
+
     fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool {
         match self.core().check_work(&work) {
             Ok(()) => self.core().queue.join(work, completion, has_open_reply),

@@ -192,10 +192,11 @@ mod tests {
         let interval = warnings("{engineConfig: {syncPolicy: {mode: interval, intervalMilliseconds: 50}}}");
         assert!(interval.contains("50 ms"), "{interval}");
 
-        let overlap = warnings("{cache: {databases: [0]}, redeliver: ['queue:*']}");
-        assert!(["queue:*", "BullMQ and RQ", "0.8.0 and older"].iter().all(|it| overlap.contains(it)), "{overlap}");
+        let overlap = warnings("{cache: {databases: [0], onlyExpiring: false}, redeliver: ['queue:*']}");
+        assert!(["queue:*", "BullMQ and RQ"].iter().all(|it| overlap.contains(it)), "{overlap}");
         assert!(warnings("{cache: {prefixes: ['bull:']}, queues: ['db2=bull:mail:wait']}").contains("bull:mail:wait"));
-        assert_eq!(warnings("{cache: {databases: [1]}, redeliver: ['queue:*']}"), "");
+        assert_eq!(warnings("{cache: {databases: [1], onlyExpiring: false}, redeliver: ['queue:*']}"), "");
+        assert_eq!(warnings("{cache: {databases: [0]}, redeliver: ['queue:*']}"), "");
         assert_eq!(warnings("{cache: {databases: [0], onlyExpiring: true}, redeliver: ['queue:*']}"), "");
     }
 

@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn only_a_leader_of_level_8_learns_the_client() {
         simulate(0, async {
-            let work = Work::Program(Box::new(OfClient(Evict(vec![b"k".into()]))));
+            let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
             let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
             assert_eq!(line(8), include_str!("../../tests/fixtures/messages-8.jsonl"));
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn a_leader_of_level_9_gets_an_attachment_once() {
         simulate(0, async {
-            let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict(vec![b"k".into()])))));
+            let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()])))));
             let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9, Limits::default());
             assert!(include_bytes!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
         });
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn only_a_leader_of_level_12_gets_stamps_and_holds() {
         simulate(0, async {
-            let work = Work::Program(Box::new(OfClient(Evict(vec![b"k".into()]))));
+            let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
             let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
             assert!(include_str!("../../tests/fixtures/messages-12.jsonl").starts_with(&line(12)));

@@ -54,7 +54,7 @@ fn a_spare_follower_catches_up_by_itself_and_replaces_one_that_hangs() {
 fn a_read_of_the_position_a_message_and_an_eviction_reach_all_followers_at_once() {
     with_group(3, 2, async |servers, leader| {
         let position = Work::Operation(Operation::Get { key: POSITION_KEY.into() });
-        let eviction = Work::Program(Box::new(Evict(vec![b"key".into()])));
+        let eviction = Work::Program(Box::new(Evict::all(vec![b"key".into()])));
         for work in [position, Work::Program(Box::new(Script::Publish(1))), eviction] {
             let [needed, spare] = make_lag(servers, leader).await;
             servers.submit(leader, work).await.unwrap().unwrap();

@@ -26,8 +26,8 @@ pub struct Cache {
     #[schemars(schema_with = "max_data_bytes_schema")]
     pub max_data_bytes: Option<Quantity>,
 
-    /// If true, only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel. Defaults to false.
-    /// Servers of version 0.5.0 and older ignore it.
+    /// If true, only keys with an expiry are evicted. If false, all keys of the cache are, also jobs and tags. If unset,
+    /// a key without an expiry is evicted only if it is a string under prefixes. Servers of version 0.9.0 treat unset as false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_expiring: Option<bool>,
 }

@@ -154,12 +154,13 @@ impl ResponseWriter {
         pipeline: &mut Pipeline,
         request: PendingRequest,
         times: Times,
-        body: Result<Answer, WireError>,
+        mut body: Result<Answer, WireError>,
         now: Instant,
     ) {
         pipeline.release(&request);
-        if let Ok(answer) = &body {
-            self.client.record_reads(&request, || u64::from(matches!(answer, Answer::Null)));
+        match &mut body {
+            Ok(answer) => self.client.record_reads(&request, || u64::from(matches!(answer, Answer::Null))),
+            Err(error) => self.client.shared.handler.explain_refusal(error.code, &mut error.message),
         }
         let error = body.as_ref().err().map(|error| (error.code, &error.message[..]));
         self.client.record_response(&request, times, error, self.stalled_until, now);
@@ -180,8 +181,9 @@ impl ResponseWriter {
         if let Some(deliveries) = self.deliveries.as_mut().filter(|_| !self.has_unknown_outcome) {
             deliveries.finish(request.number, receipt, &mut result);
         }
-        if let Ok(outcome) = &result {
-            self.client.record_reads(request, || format.misses(outcome));
+        match &mut result {
+            Ok(outcome) => self.client.record_reads(request, || format.misses(outcome)),
+            Err(failure) => self.client.shared.handler.explain_refusal(failure.code, &mut failure.text),
         }
         if request.operation == Label::Transaction {
             self.client.record_inner_refusal(request, &result);

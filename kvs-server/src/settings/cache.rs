@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs_engine::Kind;
-use kvs_engine::cache::{Cache, KeepsKey};
+use kvs_engine::cache::{Cache, KeepsKey, Unexpiring};
 use kvs_protocol::config::{CacheConfig, MemberList};
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::queues::{HOLD_INDEX, cache_warning, queue_of_abandoned, queue_of_held};
@@ -40,12 +40,21 @@ pub(super) fn cache_of(config: &CacheConfig, memory_bytes: usize) -> Result<Cach
             "cache-max-data-bytes needs cache-databases or cache-prefixes, which name the keys to evict".to_owned()
         );
     }
+
+    let databases = items(config.databases.as_ref()).map(database).collect::<Result<_, _>>()?;
+    let prefixes: Vec<_> = items(config.prefixes.as_ref()).map(prefix).collect::<Result<_, _>>()?;
+    // Jobs, counters and tags have no expiry. A prefix is a narrower choice than a database, but also covers tags.
+    let unexpiring = match config.only_expiring {
+        None => Unexpiring::KeptExceptStrings(prefixes.clone()),
+        Some(true) => Unexpiring::KeptExceptStrings(Vec::new()),
+        Some(false) => Unexpiring::Evicted,
+    };
     Ok(Cache {
-        databases: items(config.databases.as_ref()).map(database).collect::<Result<_, _>>()?,
-        prefixes: items(config.prefixes.as_ref()).map(prefix).collect::<Result<_, _>>()?,
+        databases,
+        prefixes,
         max_keys: Some(memory_bytes as u64 / INDEX_SHARE / KEY_BYTES),
         max_data_bytes: config.max_data_bytes,
-        only_expiring: config.only_expiring == Some(true),
+        unexpiring,
         ..Cache::default()
     })
 }
@@ -65,10 +74,10 @@ pub(super) fn keep_queues(names: Queues) -> KeepsKey {
     })
 }
 
-/// Warns if the cache covers a queue in one of these settings. The keys of waiting jobs have no expiry.
+/// Warns if the cache can evict the other keys of a queue in one of these settings.
 pub(super) fn queue_warning(config: &CacheConfig, settings: [Option<&MemberList>; 2]) -> Option<String> {
-    let cache = cache_of(config, 0).ok().filter(|cache| !cache.only_expiring)?;
-    cache_warning(settings.into_iter().flat_map(items), &cache.databases, &cache.prefixes)
+    let cache = cache_of(config, 0).ok()?;
+    cache_warning(settings.into_iter().flat_map(items), &cache.databases, &cache.prefixes, config.only_expiring)
 }
 
 /// The settings without their empty lists; `None` if they name no key and no size.

@@ -192,7 +192,7 @@ pub const FIELDS: &[Field] = &[
     fixed("cache.databases", "N,...", "none", "databases whose keys are evicted when the volume or the memory runs short, separated by commas"),
     fixed("cache.prefixes", "TEXT,...", "none", "prefixes of the keys that are evicted in any database, separated by commas"),
     fixed("cache.maxDataBytes", "BYTES", "none", "size of all data, cache or not, above which the cache is evicted, in bytes; without it, a quarter of the volume stays free").within(1 << 25, 1 << 50),
-    fixed("cache.onlyExpiring", "BOOL", "false", "whether only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel"),
+    fixed("cache.onlyExpiring", "BOOL", "none", "true evicts only keys with an expiry, and false all keys of the cache; if unset, a key without an expiry is evicted only if it is a string under cache.prefixes"),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(

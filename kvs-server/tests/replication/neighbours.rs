@@ -95,7 +95,8 @@ fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
 #[ignore = "needs root, to mount file systems"]
 fn a_named_cache_is_evicted_before_any_write_is_refused() {
     for (count, mebibytes) in stores(96) {
-        let (members, disks) = on_volumes(count, mebibytes, &["--cache-databases", "1", "--cache-prefixes", "page:"]);
+        let flags = ["--cache-databases=1", "--cache-prefixes=page:", "--cache-only-expiring=false"];
+        let (members, disks) = on_volumes(count, mebibytes, &flags);
         let connect = || Client::connect(members.addrs[follower(&members)]);
         let (mut client, mut apart, mut subscriber) = (connect(), connect(), connect());
         assert_eq!(
@@ -135,23 +136,57 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
     }
 }
 
-#[test]
-fn tags_can_outlast_the_entries_of_a_cache_with_a_size() {
-    let members =
-        store_of(1, &["--cache-databases", "0", "--cache-max-data-bytes", "33554432", "--cache-only-expiring"]);
+/// Which of a job, a counter, a tag and an entry without an expiry outlast the entries with an expiry.
+fn survivors(only_expiring: &[&'static str]) -> Vec<&'static str> {
+    let flags = ["--cache-databases=0", "--cache-prefixes=cache:", "--cache-max-data-bytes=33554432"];
+    let members = store_of(1, &[&flags, only_expiring].concat());
     members.start_all();
     let (mut client, page) = (Client::connect(members.addrs[0]), "x".repeat(1_000_000));
-    assert_eq!(["SADD tag price", "SET price 10 EX 3600"].map(|line| client.run(line)), [Number(1), ok()]);
+    let writes = ["HSET job name greet", "INCR counter", "SADD cache:tag price", "INCR cache:forever"];
+    assert_eq!(writes.map(|line| client.run(line)), [const { Number(1) }; 4]);
+    assert_eq!(["SADD recent page", "EXPIRE recent 3600"].map(|line| client.run(line)), [Number(1), Number(1)]);
+
     (0..36).for_each(|key| assert_eq!(client.ask(&["SET", &key.to_string(), &page, "EX", "3600"]), ok()));
-    poll("the oldest entry is evicted", || (client.run("EXISTS price") == Number(0)).then_some(()));
-    assert_eq!(client.run("EXISTS tag 20 35"), Number(3));
-    assert!(members.admin(0, "/status").1.contains(r#""evictionCause":"maxDataBytes""#));
+    poll("the oldest entries are evicted", || (client.run("EXISTS recent 0") == Number(0)).then_some(()));
+    assert_eq!(client.run("EXISTS 20 35"), Number(2));
+    let status = members.admin(0, "/status").1;
+    assert!(status.contains(r#""evictionCause":"maxDataBytes""#) && !status.contains("evictionBlockedBy"), "{status}");
+
+    let keys = ["job", "counter", "cache:tag", "cache:forever"];
+    keys.into_iter().filter(|key| client.ask(&["EXISTS", key]) == Number(1)).collect()
+}
+
+#[test]
+fn jobs_counters_and_tags_outlast_the_entries_of_a_cache() {
+    assert_eq!(survivors(&[]), ["job", "counter", "cache:tag"]);
+}
+
+#[test]
+fn a_written_setting_keeps_all_keys_without_an_expiry_or_none() {
+    assert_eq!(survivors(&["--cache-only-expiring"]), ["job", "counter", "cache:tag", "cache:forever"]);
+    assert_eq!(survivors(&["--cache-only-expiring", "false"]), [""; 0]);
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn a_refusal_names_the_setting_if_keys_without_an_expiry_fill_the_cache() {
+    for (count, mebibytes) in stores(64) {
+        let (members, disks) = on_volumes(count, mebibytes, &["--cache-databases=0"]);
+        let (mut client, page) = (Client::connect(members.addrs[follower(&members)]), "x".repeat(200_000));
+        let mut replies = (0..).map(|key: u32| client.ask(&["SET", &key.to_string(), &page]));
+        let refusal = poll("the refusal names the setting", || {
+            replies.find(|reply| *reply != ok()).filter(|reply| format!("{reply:?}").contains("cache.onlyExpiring"))
+        });
+        assert!(is_error(&refusal, "MISCONF"), "{refusal:?}");
+        assert_eq!(client.run("EXISTS 0"), Number(1));
+        drop((members, disks));
+    }
 }
 
 #[test]
 fn named_queues_and_their_holds_outlast_a_cache_that_covers_them() {
     let directory = tempfile::tempdir().unwrap();
-    let flags = "--cache-databases=0 --cache-max-data-bytes=33554432 --queues=events,due --redeliver=celery*";
+    let flags = "--cache-databases=0 --cache-only-expiring=false --cache-max-data-bytes=33554432 --queues=events,due --redeliver=celery*";
     let server = Process::start(directory.path(), &flags.split(' ').collect::<Vec<_>>());
     let mut client = Client::connect(server.addr);
     let kept = ["RPUSH celery job", "XADD events * a 1", "ZADD due 1 job", "RPUSH {celery}:abandoned job"];
@@ -174,7 +209,7 @@ fn named_queues_and_their_holds_outlast_a_cache_that_covers_them() {
 fn the_cache_leaves_room_for_a_smaller_member_that_is_away() {
     let disk = LoopMount::new(FileSystem::Ext4Ordered, 144).unwrap();
     // With a size, the free space of the machine's own disk does not matter.
-    let flags = ["--cache-databases=0", "--cache-max-data-bytes=1000000000"];
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=1000000000", "--cache-only-expiring=false"];
     let members = store_of(MEMBERS, &flags);
     put_on(&disk, &members, 2);
     members.start_all();

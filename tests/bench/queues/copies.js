@@ -63,7 +63,7 @@ async function rebuild() {
 }
 
 run(async () => {
-  group.flags = ["--cache-databases", "1", "--replication-archived", "true"];
+  group.flags = ["--cache-databases", "1", "--cache-only-expiring", "false", "--replication-archived", "true"];
   group.startAll();
   servers.forEach(watch);
   await until("the group is founded", () => group.leaderOfAll());

@@ -3,11 +3,13 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::sync::Arc;
+use std::sync::mpsc::channel;
 
-use kvs_engine::cache::{Cache, EvictionCause};
-use kvs_engine::{KvStore, KvsEngine as _, Options};
+use kvs_engine::cache::{Cache, Evict, EvictionCause, Unexpiring};
+use kvs_engine::storage::MemoryStorage;
+use kvs_engine::{Completion, KvStore, KvsEngine as _, Options, Outcome};
 
-use crate::support::wait_until;
+use crate::support::{open_with, wait_until};
 use crate::volume::Volume;
 
 /// Writes 400 KB of cache to a volume of 16 MiB, and waits until at most `keys` are left.
@@ -31,4 +33,22 @@ fn a_size_keeps_the_cache_on_a_disk_that_other_files_fill() {
 fn the_cache_fits_the_smallest_volume_of_the_group() {
     let left = evict_to(270, 0, Cache { smallest_volume_bytes: Some(Arc::new(|| Some(400_000))), ..Cache::default() });
     assert!(matches!(left, (150.., Some(EvictionCause::SmallerMember))), "{left:?}");
+}
+
+#[test]
+fn an_eviction_spares_a_key_that_has_no_expiry_when_it_runs() {
+    let store = open_with(&MemoryStorage::new(), &Options::default()).unwrap();
+    let keys = ["counter", "view:1"];
+    for key in keys {
+        store.set(key, "1").unwrap();
+    }
+
+    let unexpiring = Unexpiring::KeptExceptStrings(vec![b"view:".to_vec()]);
+    let eviction = Evict { keys: keys.map(Vec::from).into(), unexpiring };
+    let (sender, result) = channel();
+    store.run(Box::new(eviction), Completion::call(move |result| drop(sender.send(result))));
+    store.flush().unwrap();
+
+    assert_eq!(result.recv().unwrap(), Ok(Outcome::Done));
+    assert_eq!(keys.map(|key| store.get(key).unwrap().is_some()), [true, false]);
 }

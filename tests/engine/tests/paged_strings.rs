@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_engine::backup::restore_storage;
-use kvs_engine::cache::Cache;
+use kvs_engine::cache::{Cache, Unexpiring};
 use kvs_engine::collection::{List, copy, rename};
 use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::MemoryStorage;
@@ -278,6 +278,20 @@ fn an_evicted_string_leaves_no_page_although_lists_are_kept() {
         let keys = usize::try_from(store.count().unwrap()).unwrap();
         keys < 10 && internal_keys(&store) == 3 * keys
     });
+}
+
+#[test]
+fn a_paged_string_without_an_expiry_is_evicted_only_under_a_prefix() {
+    let unexpiring = Unexpiring::KeptExceptStrings(vec![b"view:".to_vec()]);
+    let cache = Cache { databases: vec![0], unexpiring, max_data_bytes: Some(100_000), ..Cache::default() };
+    let options = Options { segment_bytes: 32 * 1024, cache: Some(cache), ..Options::default() };
+    let store = open_with(&MemoryStorage::new(), &options).unwrap();
+    store.execute(append("log", &text(10_000))).unwrap();
+    for number in 0..40 {
+        store.execute(append(&format!("view:{number}"), &text(10_000))).unwrap();
+    }
+    wait_until("the views are evicted", || store.count().unwrap() < 10);
+    assert!(is_paged(&store, "log"));
 }
 
 #[test]

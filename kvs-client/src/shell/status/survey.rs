@@ -12,8 +12,13 @@ use crate::error::Error;
 /// The section of `info` with the state of a member.
 const REPLICATION: &str = "replication";
 /// The fields that are 0, false or missing in a healthy store, each with its section and its warning.
-const WARNINGS: [(&str, &str, &str); 4] = [
+const WARNINGS: [(&str, &str, &str); 5] = [
     ("store", "readOnly", "the volume is full, so writes that add data are refused"),
+    (
+        "store",
+        "evictionBlockedBy",
+        "the cache can't shrink, because its keys without an expiry stay; give them an expiry, or set cache.onlyExpiring to false",
+    ),
     ("store", "damagedSegments", "data files are damaged; see the server's log"),
     ("store", "missingFiles", "data files are missing; back up the store now, because the next start would fail"),
     ("server", "reloadFailed", "changed settings, certificates or tokens were refused; see the server's log"),
@@ -37,7 +42,7 @@ impl Survey {
         let (mut outages, mut warnings) = ([take("notReady"), take("causes")].concat(), take("warnings"));
         outages.extend(take("sealedFor").iter().map(|to| format!("it was handed over to {to}")));
         for (section, field, warning) in WARNINGS {
-            if info.get(section, field).is_some_and(|it| it == true || it.as_u64() > Some(0)) {
+            if info.get(section, field).is_some_and(|it| it == true || it.is_string() || it.as_u64() > Some(0)) {
                 warnings.push(warning.to_owned());
             }
         }

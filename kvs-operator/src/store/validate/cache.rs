@@ -4,13 +4,11 @@ use kvs_protocol::queues::cache_warning;
 
 use crate::crd::KvsStoreSpec;
 
-/// The text holds for servers of each version, because an image need not name one.
 pub(super) fn warning(spec: &KvsStoreSpec) -> Option<String> {
-    let cache = spec.cache.as_ref().filter(|cache| cache.only_expiring != Some(true))?;
+    let cache = spec.cache.as_ref()?;
     let databases: Vec<u8> = cache.databases.iter().filter_map(|number| u8::try_from(*number).ok()).collect();
     let prefixes: Vec<Vec<u8>> = cache.prefixes.iter().map(|prefix| prefix.as_bytes().to_vec()).collect();
 
     let names = spec.queues.iter().chain(&spec.redeliver).flatten();
-    let warning = cache_warning(names, &databases, &prefixes)?;
-    Some(format!("{warning}. Servers of version 0.8.0 and older evict the queue itself too"))
+    cache_warning(names, &databases, &prefixes, cache.only_expiring)
 }
