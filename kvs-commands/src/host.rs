@@ -38,6 +38,8 @@ pub trait Host {
     fn client(&self) -> &Client;
     /// Gives the connection the role of a token.
     fn authenticate(&self, token: &Token) -> Result<(), WireError>;
+    /// Takes the role of its token from the connection.
+    fn log_out(&self);
     /// Whether the connection may write, in all databases.
     fn has_all_rights(&self) -> bool {
         true

@@ -194,18 +194,29 @@ impl Session {
         }
         let digest = digest(token.as_bytes());
         if self.access.credentials().of_token(&digest).is_some() {
-            *self.name.lock().unwrap_or_else(PoisonError::into_inner) =
-                self.access.credentials().name_of_token(&digest);
-            let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-            *token = Some(digest);
-            self.decided.store(0, Ordering::SeqCst);
-            self.has_read_log.store(false, Ordering::Relaxed);
+            let name = self.access.credentials().name_of_token(&digest);
+            self.set_token(Some(digest), name);
             return Ok(());
         }
         self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
         let message = if self.is_locked_out() { LOCKED_OUT } else { "invalid token" };
         Err(WireError::new(ErrorCode::Unauthenticated, message))
+    }
+
+    /// Leaves the client the rights of its certificate, which it can't send again. Its failed attempts still count.
+    pub(crate) fn log_out(&self) {
+        let names = self.certificate_names.as_ref();
+        let name = names.and_then(|names| self.access.credentials().name_of_certificate(names));
+        self.set_token(None, name);
+    }
+
+    fn set_token(&self, digest: Option<Digest>, name: Option<Arc<str>>) {
+        *self.name.lock().unwrap_or_else(PoisonError::into_inner) = name;
+        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        *token = digest;
+        self.decided.store(0, Ordering::SeqCst);
+        self.has_read_log.store(false, Ordering::Relaxed);
     }
 
     /// Sends the response to an invalid token late, to slow down guessing.

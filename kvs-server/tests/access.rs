@@ -208,6 +208,35 @@ fn a_required_client_certificate_grants_access_without_a_token_file() {
 }
 
 #[test]
+fn reset_leaves_the_role_of_the_certificate() {
+    let here = tempdir().unwrap();
+    let ca = Ca::new();
+    std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
+    let flags = Files::write(here.path(), &ca, &ca.server()).mutual_flags("optional");
+    let flags: Vec<_> = flags.iter().map(String::as_str).chain(["--auth-tokens", "tokens"]).collect();
+    let server = Process::start(here.path(), &flags);
+    let config = client_config(&ca, Some(&ca.identity(&["reader.example"])));
+    let mut client = Talk::secure(server.addr, &config).unwrap();
+    assert_eq!(authenticate(&mut client, Protocol::Resp, WRITER), "+OK");
+
+    client.send("SET k v\r\nRESET\r\nEXISTS k\r\nDEL k\r\n");
+    assert_eq!([(); 3].map(|()| client.line().unwrap()), ["+OK", "+RESET", ":1"]);
+    assert!(client.line().unwrap().starts_with("-NOPERM"));
+}
+
+#[test]
+fn reset_gives_no_further_guesses() {
+    let here = tempdir().unwrap();
+    std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
+    let server = Process::start(here.path(), &["--auth-tokens", "tokens"]);
+    let mut client = Talk::plain(server.addr);
+
+    client.send("RESET\r\nAUTH guess\r\n".repeat(2 * MAX_FAILED_AUTHS as usize));
+    while client.line().is_some() {}
+    assert_eq!(server.metric("kvs_auth_failures_total"), f64::from(MAX_FAILED_AUTHS));
+}
+
+#[test]
 fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
     // Create a regular file in place of the data directory. If the server wrongly accepts the address, it then fails to

@@ -260,3 +260,22 @@ fn flushes_slow_requests_and_connections_name_their_token_but_not_its_secret() {
     assert!(["admin", "cache"].iter().all(|name| has_line_with(&log, &["flushes", "token_name", name])), "{log}");
     assert!(![slow, list, log].concat().contains("token-of-the"));
 }
+
+#[test]
+fn reset_logs_out_and_keeps_the_connection() {
+    let (server, _here) = start();
+    let reset = Reply::Word("RESET".into());
+    for earlier in [&["MULTI"][..], &["SUBSCRIBE news"], &["HELLO 3", "CLIENT TRACKING ON", "GET secret"]] {
+        let mut client = connect(&server, ADMIN, 0);
+        for line in earlier {
+            client.run(line);
+        }
+
+        client.send("RESET\r\nGET secret\r\nSET secret x\r\n");
+        assert_eq!(client.reply().unwrap(), reset, "{earlier:?}");
+        assert!((0..2).all(|_| is_error(&client.reply().unwrap(), "NOAUTH")), "{earlier:?}");
+        assert!(matches!(client.ask(&["HELLO", "3", "AUTH", "default", SCALER]), Reply::Map(_)));
+        assert_eq!(client.run("GET secret"), bulk("hidden"));
+        assert_refused(&mut client, "SET secret x");
+    }
+}

@@ -118,7 +118,7 @@ fn authenticate(host: &dyn Host, user: Option<&[u8]>, password: &[u8]) -> Result
     }
 }
 
-/// `RESET`. The client stays authenticated.
+/// `RESET`. It logs out last, because the server disconnects a subscriber without a role.
 fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     host.unwatch();
     host.client().end_tracking();
@@ -128,5 +128,6 @@ fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     if let Some(subscriber) = host.client().subscriber() {
         subscriber.reset(reply_later(host, reply.clone()));
     }
+    host.log_out();
     Ok(reply)
 }

@@ -146,6 +146,8 @@ impl Host for TestHost {
         if token.as_bytes() == TOKEN { Ok(()) } else { Err(WireError::new(ErrorCode::Unauthenticated, "wrong token")) }
     }
 
+    fn log_out(&self) {}
+
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
         let stamp = self.store.engine.feed().expect("the engine has a feed").stamps.watch(key);
         let version = self.store.engine.version(key).map_err(|error| wire_error(&error))?;

@@ -11,6 +11,7 @@ use std::time::Instant;
 use kvs_commands::Loss;
 use kvs_commands::json::WATCH;
 use kvs_commands::limits::MAX_LAG_BYTES;
+use kvs_protocol::resp::Version;
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::net::TcpStream;
 
@@ -41,7 +42,7 @@ pub(super) fn resume(
     let messages = buffers.subscriber().filter(|subscriber| subscriber.is_subscribed()).map(|it| it.inbox());
     let inboxes = [messages, invalidations::inbox(buffers)];
     inboxes.iter().flatten().next()?;
-    if client.session.is_unauthenticated() {
+    if listens_without_role(client, buffers) {
         return Some(CloseReason::Unauthenticated);
     }
     buffers.pipeline.responses.resp_client.get()?.set_scope(client.session.scope());
@@ -51,6 +52,18 @@ pub(super) fn resume(
     let loss = inboxes.iter().flatten().find_map(|inbox| inbox.loss());
     report_loss(client, loss.or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?, socket);
     Some(CloseReason::Lagged)
+}
+
+/// Whether an unauthenticated client would get messages or invalidations. After `RESET`, it gets neither.
+fn listens_without_role(client: &Client, buffers: &Buffers) -> bool {
+    let is_subscribed = || buffers.subscriber().is_some_and(|subscriber| subscriber.is_subscribed());
+    let gets_invalidations = || {
+        let client = buffers.pipeline.responses.resp_client.get();
+        client.is_some_and(|client| client.invalidations().is_some() && client.version() == Version::Three)
+    };
+    // `RESET` or `HELLO` may run on another thread. The first changes the role last, and the second changes it first.
+    let lacks_role = || client.session.is_unauthenticated();
+    lacks_role() && (is_subscribed() || gets_invalidations()) && lacks_role()
 }
 
 /// Whether a subscriber has stopped reading, and holds memory that others need.

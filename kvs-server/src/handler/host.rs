@@ -34,6 +34,14 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) deferrable: Cell<Option<u64>>,
 }
 
+impl ConnectionHost<'_> {
+    /// Messages and invalidations can arrive before the client's next command.
+    fn pass_login_to_client(&self) {
+        self.client.set_scope(self.session.scope());
+        self.client.set_token_name(self.session.token_name());
+    }
+}
+
 impl Host for ConnectionHost<'_> {
     fn client(&self) -> &Client {
         self.client
@@ -41,10 +49,13 @@ impl Host for ConnectionHost<'_> {
 
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
         self.session.authenticate(token)?;
-        // Messages and invalidations can arrive before the client's next command.
-        self.client.set_scope(self.session.scope());
-        self.client.set_token_name(self.session.token_name());
+        self.pass_login_to_client();
         Ok(())
+    }
+
+    fn log_out(&self) {
+        self.session.log_out();
+        self.pass_login_to_client();
     }
 
     fn has_all_rights(&self) -> bool {
