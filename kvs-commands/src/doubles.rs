@@ -1,9 +1,14 @@
 //! Writes a floating-point number as the shortest text that parses to the same number, in the notation of C's `%g`.
+//! Whole numbers are written as in Redis.
 //!
 //! Invariant: the text is that of [`format_any`], whichever function writes it.
 
 /// Below this size, each whole number is a double, so its shortest text has all of its digits.
 const EXACT_INTEGERS: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
+/// Up to this size, Redis writes a whole number with its exact digits.
+const MAX_INTEGER: f64 = (1u64 << 62) as f64;
+/// Redis writes a larger number with an exponent if its shortest text would end with more zeros.
+const MAX_TRAILING_ZEROS: usize = 7;
 /// A smaller number is written with an exponent.
 const LEAST_PLAIN: f64 = 1e-4;
 
@@ -16,7 +21,7 @@ pub(crate) fn show_double<T>(number: f64, show: impl FnOnce(&str) -> T) -> T {
     #[expect(clippy::cast_possible_truncation, reason = "the result is compared with the number")]
     let whole = number as i64;
     // The bits tell 0 from -0.
-    if number.abs() < EXACT_INTEGERS && (whole as f64).to_bits() == number.to_bits() {
+    if number.abs() <= MAX_INTEGER && (whole as f64).to_bits() == number.to_bits() {
         return show(itoa::Buffer::new().format(whole));
     }
 
@@ -38,9 +43,16 @@ fn is_tie(number: f64, text: &str) -> bool {
 }
 
 fn format_any(number: f64) -> String {
+    if number.fract() == 0.0 && number.abs() <= MAX_INTEGER {
+        return format!("{number:.0}");
+    }
+
+    let plain = number.to_string();
+    let has_few_zeros = plain.len() - plain.trim_end_matches('0').len() <= MAX_TRAILING_ZEROS;
     let scientific = format!("{number:e}");
     match scientific.split_once('e').and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
-        Some((_, -4..17)) => number.to_string(),
+        Some((_, -4..17)) => plain,
+        Some((_, 17..)) if has_few_zeros => plain,
         Some((digits, exponent)) => format!("{digits}e{exponent:+03}"),
         None => scientific.to_lowercase(),
     }
@@ -52,8 +64,8 @@ mod tests {
 
     #[test]
     fn doubles_are_written_like_in_c() {
-        let numbers = [1.5, 3.0, -0.0, -0.0001, 1e17, 1.25e-7, f64::NEG_INFINITY, f64::NAN];
-        assert_eq!(numbers.map(format_double), ["1.5", "3", "-0", "-0.0001", "1e+17", "1.25e-07", "-inf", "nan"]);
+        let numbers = [1.5, 3.0, -0.0, -0.0001, 1e19, 1.25e-7, f64::NEG_INFINITY, f64::NAN];
+        assert_eq!(numbers.map(format_double), ["1.5", "3", "-0", "-0.0001", "1e+19", "1.25e-07", "-inf", "nan"]);
     }
 
     #[test]
@@ -63,7 +75,7 @@ mod tests {
                 assert_eq!(format_double(near), format_any(near));
             }
         };
-        (-20..60).for_each(|exponent| check(2f64.powi(exponent)));
+        (-20..70).for_each(|exponent| check(2f64.powi(exponent)));
         (-6..19).for_each(|exponent| check(10f64.powi(exponent)));
 
         let mut random = fastrand::Rng::with_seed(1);

@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 
 use super::errors::Failures;
 use super::limits::Guard;
+use super::redis;
 use super::stack::{Argument, Callee, Stack};
-use super::{numbers, redis};
 use crate::args::{INLINE_WORDS, WordList};
 use crate::doubles::{format_double, show_double};
 use crate::value::{Failure, Value};
@@ -22,16 +22,14 @@ pub(super) struct Commands<'a> {
     pub(super) failures: &'a mut Failures,
 }
 
-/// An argument as a word. A whole number has neither an exponent nor a negative zero, so that it parses as an integer.
+/// An argument as a word. Zero has no sign, so that it parses as an integer.
 fn word_of(argument: Argument<'_>) -> Option<Cow<'_, [u8]>> {
     let number = match argument {
         Argument::Text(text) => return Some(text.into()),
         Argument::Number(number) => number,
         Argument::Other => return None,
     };
-    let whole = numbers::truncate(number);
-    let is_whole = whole as f64 == number && whole.unsigned_abs() <= 1 << 62;
-    Some(if is_whole { whole.to_string() } else { format_double(number) }.into_bytes().into())
+    Some(format_double(if number == 0.0 { 0.0 } else { number }).into_bytes().into())
 }
 
 impl Callee for Commands<'_> {
