@@ -89,6 +89,11 @@ impl Value {
         Self::Bytes(bytes.into())
     }
 
+    /// A report of several lines, which is a verbatim string in RESP3.
+    pub(crate) fn report(text: impl Into<Vec<u8>>) -> Self {
+        Self::Verbatim(*b"txt", text.into())
+    }
+
     pub(crate) fn bytes_or_nil(bytes: Option<Vec<u8>>) -> Self {
         bytes.map_or(Self::Nil, Self::Bytes)
     }

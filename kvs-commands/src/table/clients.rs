@@ -88,7 +88,7 @@ fn set_info(host: &dyn Host, mut args: Args) -> Result<Value> {
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
     // Some client libraries refuse a reply with an unknown field.
     let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME);
-    Ok(Value::bytes(describe(fields.collect(), Some(args.command))))
+    Ok(Value::report(describe(fields.collect(), Some(args.command))))
 }
 
 /// `CLIENT NO-EVICT ON | OFF` and `CLIENT NO-TOUCH ON | OFF`.

@@ -91,7 +91,7 @@ fn info(host: &dyn Host, _: Args) -> Result<Value> {
     let (served, known) = (assigned.saturating_sub(failed), nodes.len());
     let state = if assigned == u32::from(SLOTS) && served > 0 { "ok" } else { "fail" };
     let size = nodes.iter().filter(|node| !node.slots.is_empty()).count();
-    Ok(Value::bytes(format!(
+    Ok(Value::report(format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{served}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:{failed}\r\ncluster_known_nodes:{known}\r\n\
          cluster_size:{size}\r\ncluster_current_epoch:{epoch}\r\ncluster_my_epoch:{epoch}\r\n"
@@ -161,7 +161,7 @@ fn nodes(host: &dyn Host, _: Args) -> Result<Value> {
         let (myself, slots) = (if is_own { "myself," } else { "" }, slots.to_string().replace(',', " "));
         format!("{id} {host}:{port}@0 {myself}master - 0 0 {epoch} connected {slots}").trim_end().to_owned() + "\n"
     };
-    Ok(Value::bytes(nodes.into_iter().map(line).collect::<String>()))
+    Ok(Value::report(nodes.into_iter().map(line).collect::<String>()))
 }
 
 /// `CLUSTER REPLICAS id`.

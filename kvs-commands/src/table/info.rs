@@ -107,7 +107,7 @@ fn reply(wanted: &Wanted, report: Report, keyspace: Option<Section>) -> Value {
         sections.push(("commandstats", clients.statistics.fields()));
     }
     sections.extend(keyspace);
-    Value::bytes(sections.iter().map(text_of).collect::<Vec<_>>().join("\r\n"))
+    Value::report(sections.iter().map(text_of).collect::<Vec<_>>().join("\r\n"))
 }
 
 fn keyspace(databases: &[DatabaseStats], scope: Scope) -> Section {

@@ -18,7 +18,7 @@ pub(super) fn list(host: &dyn Host, args: Args) -> Result<Value> {
     run(host, Action::List, filters(host.client(), args, false)?, |mut lines| {
         // Each member gives the same order.
         lines.sort_by_cached_key(|line| line.split([' ', '=']).nth(1).and_then(|id| id.parse::<u64>().ok()));
-        Ok(Value::bytes(lines.concat()))
+        Ok(Value::report(lines.concat()))
     })
 }
 

@@ -383,8 +383,8 @@ fn comparable_list(reply: Frame) -> Frame {
         lines.push(fields.collect::<Vec<_>>().join(" "));
     }
     lines.sort();
-    // Only Redis marks the text as verbatim in RESP3.
-    let head = if reply.head.starts_with(b"-") { reply.head } else { b"$".to_vec() };
+    // The length in the head differs with the other fields.
+    let head = if reply.head.starts_with(b"-") { reply.head } else { reply.head[..1].to_vec() };
     Frame { head, payload: lines.join("; ").into(), items: Vec::new() }
 }
 

@@ -35,6 +35,7 @@ impl From<Frame> for Reply {
             (b':', _) => Self::Number(text.parse().unwrap()),
             (b'$' | b'*', "-1") => Self::Nil,
             (b'$', _) => Self::Bulk(frame.payload),
+            (b'=', _) => Self::Bulk(frame.payload["txt:".len()..].to_vec()),
             (b'_', "") => Self::Null,
             (b'*' | b'~', _) => Self::Array(items.collect()),
             (b'%', _) => Self::Map(items.collect()),

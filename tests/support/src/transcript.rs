@@ -73,6 +73,7 @@ pub fn line_of(frame: &Frame) -> String {
         (b',', _) => format!("(double) {text}"),
         (b'#', _) => format!("(boolean) {text}"),
         (b'$', _) => format!("\"{}\"", frame.payload.escape_ascii()),
+        (b'=', _) => format!("(verbatim) \"{}\"", frame.payload.escape_ascii()),
         (b'*', _) => format!("[{}]", items.join(", ")),
         (b'~', _) => format!("(set) [{}]", items.join(", ")),
         (b'>', _) => format!("(push) [{}]", items.join(", ")),
