@@ -18,12 +18,15 @@ use kvs_engine::dynamic::Store;
 
 use crate::data_dir::in_place;
 use crate::limits::WATCH_LIFETIME;
+use crate::process_memory;
 use crate::settings::queues::Queues;
 use crate::shared::Shared;
 use seconds::next_second;
 
 /// A member that is cut off closes its connections at every so many checks. A new client can inspect it meanwhile.
 const CHECKS_PER_DISMISSAL: u32 = 5;
+/// The time between two readings of the memory limit.
+const MEMORY_LIMIT_CHECK_SECONDS: u32 = 10;
 
 /// Runs until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf, queues: Queues) {
@@ -35,6 +38,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: P
         stranded::run(&shared),
         watch_group(&shared),
         age_watches(store.clone()),
+        follow_memory_limit(&shared),
         delete_replaced(&shared, store, data_dir)
     );
 }
@@ -45,6 +49,15 @@ async fn age_watches(store: Weak<dyn Store>) {
         if let Some(feed) = store.upgrade().and_then(|store| store.feed()) {
             feed.stamps.age();
         }
+    }
+}
+
+async fn follow_memory_limit(shared: &Shared) {
+    loop {
+        for _ in 0..MEMORY_LIMIT_CHECK_SECONDS {
+            next_second().await;
+        }
+        shared.handler.spawn_slow(process_memory::refresh_limit);
     }
 }
 

@@ -1,11 +1,14 @@
 //! Reads how much memory this process uses and may use.
 //!
-//! Invariant: the machine's memory bounds only the check of a request. Other programs may share it, so defaults and
-//! eviction follow only a limit that was assigned to the server.
+//! Invariants:
+//! * the machine's memory bounds only the check of a request. Other programs may share it, so defaults and eviction
+//!   follow only a limit that was assigned to the server;
+//! * no request reads the files of a cgroup, which can take seconds on an old kernel.
 
 use std::fs::read_to_string;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use serde_json::{Map, Value};
 
@@ -14,6 +17,10 @@ pub(crate) const UNLIMITED_BYTES: usize = usize::MAX / 4;
 
 /// The setting `memoryLimitBytes`. Like the limit of a cgroup, it applies to the whole process.
 static SETTING: AtomicU64 = AtomicU64::new(u64::MAX);
+/// The limit of the cgroup at the last [`refresh_limit`].
+static CGROUP_BYTES: LazyLock<AtomicUsize> = LazyLock::new(|| memory_limit().into());
+/// The memory of the machine at the last [`refresh_limit`].
+static MACHINE_BYTES: LazyLock<AtomicUsize> = LazyLock::new(|| machine_bytes().into());
 
 /// The memory that the process may use.
 #[derive(Debug, Clone, Copy)]
@@ -45,20 +52,30 @@ pub(crate) fn set_limit(bytes: u64) {
     SETTING.store(bytes, Ordering::Relaxed);
 }
 
+/// Reads the sources of [`limit`] again, because a container or a machine can be resized. May block.
+pub(crate) fn refresh_limit() {
+    CGROUP_BYTES.store(memory_limit(), Ordering::Relaxed);
+    MACHINE_BYTES.store(machine_bytes(), Ordering::Relaxed);
+}
+
+fn machine_bytes() -> usize {
+    let [machine] = read_bytes("/proc/meminfo", ["MemTotal:"]);
+    machine.unwrap_or(usize::MAX)
+}
+
 /// The lowest of the setting, the limit of the cgroup, and the memory of the machine.
 pub(crate) fn limit() -> Option<Limit> {
-    let [machine] = read_bytes("/proc/meminfo", ["MemTotal:"]);
     let limits = [
         Limit { bytes: to_size(SETTING.load(Ordering::Relaxed)), source: Source::Setting },
-        Limit { bytes: memory_limit(), source: Source::Cgroup },
-        Limit { bytes: machine.unwrap_or(usize::MAX), source: Source::Machine },
+        Limit { bytes: CGROUP_BYTES.load(Ordering::Relaxed), source: Source::Cgroup },
+        Limit { bytes: MACHINE_BYTES.load(Ordering::Relaxed), source: Source::Machine },
     ];
     limits.into_iter().filter(|limit| limit.bytes < UNLIMITED_BYTES).min_by_key(|limit| limit.bytes)
 }
 
 /// The lower of a setting and the limit of the cgroup; very high if there is neither.
 pub(crate) fn assigned_bytes(setting: Option<u64>) -> usize {
-    setting.map_or(usize::MAX, to_size).min(memory_limit())
+    setting.map_or(usize::MAX, to_size).min(CGROUP_BYTES.load(Ordering::Relaxed))
 }
 
 /// The memory without mapped files, which the kernel can drop at any time; the memory with them; and its peak.
@@ -93,16 +110,17 @@ pub fn memory_limit() -> usize {
 
 /// In a container, `mount` is the container's own cgroup, which is then found as the last parent.
 fn lowest_limit(cgroups: &str, mount: &Path) -> usize {
-    let lowest = |controller: &str, file: &str, label: &str| {
-        let path = cgroups.lines().find_map(|line| path_in(controller, line))?;
-        let read = |group: &Path| read_number(&mount.join(controller).join(group).join(file), label);
-        Path::new(path).ancestors().filter_map(read).min()
+    let nearest_first = |controller: &'static str, file: &'static str, label: &'static str| {
+        let path = cgroups.lines().find_map(|line| path_in(controller, line));
+        let groups = path.into_iter().flat_map(|path| Path::new(path).ancestors());
+        groups.filter_map(move |group| read_number(&mount.join(controller).join(group).join(file), label))
     };
 
     // Beyond `memory.high`, the kernel nearly stops a process whose memory it can't reclaim.
-    let of_version_2 = lowest("", "memory.max", "").or_else(|| lowest("", "memory.high", ""));
-    let of_version_1 = lowest("memory", "memory.limit_in_bytes", "");
-    let of_hidden_parent = lowest("memory", "memory.stat", "hierarchical_memory_limit ");
+    let of_version_2 = nearest_first("", "memory.max", "").chain(nearest_first("", "memory.high", "")).min();
+    let of_version_1 = nearest_first("memory", "memory.limit_in_bytes", "").min();
+    // The nearest statistics include the limits of all parents, whose own statistics are slow to read.
+    let of_hidden_parent = nearest_first("memory", "memory.stat", "hierarchical_memory_limit ").next();
     [of_version_2, of_version_1, of_hidden_parent].into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
@@ -161,8 +179,17 @@ mod tests {
     }
 
     #[test]
-    fn a_throttling_limit_counts_only_without_a_hard_one() {
-        let mount = mount_with(&[("a/memory.max", "max\n"), ("a/memory.high", "5\n"), ("a/b/memory.max", "7\n")]);
-        assert_eq!(["0::/a", "0::/a/b"].map(|cgroups| lowest_limit(cgroups, mount.path())), [5, 7]);
+    fn only_the_nearest_statistics_are_read() {
+        let mount = mount_with(&[
+            ("memory/memory.stat", "hierarchical_memory_limit 1\n"),
+            ("memory/task/memory.stat", "hierarchical_memory_limit 8\n"),
+        ]);
+        assert_eq!(lowest_limit("4:memory:/task/container", mount.path()), 8);
+    }
+
+    #[test]
+    fn the_lower_of_a_throttling_limit_and_a_hard_one_counts() {
+        let mount = mount_with(&[("a/memory.high", "5\n"), ("a/b/memory.max", "7\n"), ("a/c/memory.max", "3\n")]);
+        assert_eq!(["0::/a", "0::/a/b", "0::/a/c"].map(|cgroups| lowest_limit(cgroups, mount.path())), [5, 5, 3]);
     }
 }
