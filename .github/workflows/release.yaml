@@ -36,6 +36,12 @@ jobs:
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: azure/setup-helm@v5
       - run: rustup toolchain install && sudo apt-get update && sudo apt-get install --yes buildah g++ jq
+      # Records are escaped by other instructions on each architecture. grep fails if the filter matches no test.
+      - name: Test the escapes of records on this CPU
+        shell: bash
+        run: |
+          cargo test --locked --package kvs-engine --lib record::escapes:: | tee "$RUNNER_TEMP/escapes.log"
+          grep --quiet 'test result: ok\. [1-9]' "$RUNNER_TEMP/escapes.log"
       - run: make dist
       - name: Start a store from the tarball
         run: tests/bin/tarball dist/aryavarth-kvs-*-linux-*.tar.gz
