@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
+use std::io::Write as _;
 
 use kvs_testing::resp::Reply::{Array, Null, Number};
 use kvs_testing::resp::{self, Client, Reply, bulk, ok};
@@ -44,11 +45,14 @@ impl Cache {
         }
     }
 
-    /// Waits until the cache has this value or none.
+    /// Waits until the cache has this value or none. After a long election, the member has closed the connection.
     fn settle(&mut self, value: &Reply) {
         until("the old value is invalidated", || {
-            self.client.send(resp::command(&["PING"]));
-            self.reply();
+            if self.client.stream.write_all(&resp::command(&["PING"])).is_ok() {
+                self.reply();
+            } else {
+                self.value = None;
+            }
             self.value.as_ref().is_none_or(|cached| cached == value).then_some(())
         });
     }
