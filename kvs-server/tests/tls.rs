@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use kvs_protocol::certificate::{limiting_validity, validity};
 use kvs_protocol::{ClientTls, ConnectOptions, ErrorCode};
 use kvs_server::limits::TLS_UNREAD_BYTES;
 use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
@@ -452,6 +453,38 @@ fn a_renewed_certificate_is_taken_although_its_chain_has_an_expired_cross_signat
     until("the renewed certificate is served", || (certificate_met(&server, &config) != old).then_some(()));
     assert_eq!(server.metric("kvs_tls_certificate_expiry_timestamp_seconds"), 1_609_372_800.0, "the end of 2020");
     assert_names(&server.stop(), &["has an expired certificate"]);
+}
+
+/// A certificate with its subject, its issuer and the year in which it expires. It is valid from 2022 on.
+fn certificate_of((subject, issuer, last_year): (&str, &str, i32)) -> Vec<u8> {
+    let named = |name: &str| {
+        let mut params = rcgen::CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, name);
+        params
+    };
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = named(subject);
+    params.not_before = rcgen::date_time_ymd(2022, 1, 1);
+    params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+    params.signed_by(&key, &rcgen::Issuer::new(named(issuer), &key)).unwrap().der().to_vec()
+}
+
+#[test]
+fn only_the_certificates_that_clients_need_limit_a_chain() {
+    let own = ("server", "ca", 2040);
+    let cases: [(&[_], usize); 7] = [
+        (&[own], 0),
+        (&[own, ("ca", "root", 2030)], 1),
+        (&[own, ("ca", "root", 2050), ("root", "root", 2030)], 2),
+        (&[own, ("ca", "root", 2050), ("root", "old root", 2023), ("old root", "old root", 2023)], 0),
+        (&[own, ("ca", "old root", 2023), ("ca", "root", 2035)], 2),
+        (&[own, ("ca", "old root", 2021)], 0),
+        (&[own, ("other ca", "root", 2023)], 0),
+    ];
+    for (names, limiting) in cases {
+        let chain: Vec<_> = names.iter().copied().map(certificate_of).collect();
+        assert_eq!(limiting_validity(&chain).unwrap(), validity(&chain[limiting]).unwrap(), "{names:?}");
+    }
 }
 
 #[test]

@@ -101,10 +101,10 @@ catalogue! {
         "Open connections without TLS that tls.allowPlain has admitted.",
         "Have all clients moved to TLS?");
     TLS_CERTIFICATE_EXPIRY = gauge("kvs_tls_certificate_expiry_timestamp_seconds", Timestamp, &[],
-        "Expiry of the certificate that expires first in the server's chain, in seconds since 1970; 0 without TLS.",
+        "First expiry among the server's certificate and the CAs in its chain, except cross-signatures, in seconds since 1970; 0 without TLS.",
         "When must the certificate be renewed?");
     TLS_CERTIFICATE_START = gauge("kvs_tls_certificate_start_timestamp_seconds", Timestamp, &[],
-        "Start of validity of the certificate that expires first in the server's chain, in seconds since 1970; 0 without TLS.",
+        "Start of validity of the certificate that kvs_tls_certificate_expiry_timestamp_seconds describes, in seconds since 1970; 0 without TLS.",
         "How long is the certificate valid in total?");
     AUTH_FAILURES = counter("kvs_auth_failures_total", Count, &[],
         "Authentication attempts with an unknown token.", "Is a client guessing tokens?");
