@@ -74,7 +74,9 @@ mod tests {
 
     #[test]
     fn a_cache_covers_a_queue_by_its_database_or_by_a_prefix() {
-        let warns = |name: &str| cache_warning([name.to_owned()].iter(), &[1], &[b"app:cache:".to_vec()], Some(false)).is_some();
+        let warns = |name: &str| {
+            cache_warning([name.to_owned()].iter(), &[1], &[b"app:cache:".to_vec()], Some(false)).is_some()
+        };
         assert_eq!(["db1=celery", "app:cache:jobs", "db2=app:*", "*"].map(warns), [true; 4]);
         assert_eq!(["celery*", "db2=celery", "app:", "app:queue:*", ""].map(warns), [false; 5]);
     }

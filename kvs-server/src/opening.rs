@@ -177,7 +177,9 @@ fn open_member(
     let read_batch: kvs_raft::ReadProgram =
         Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
             Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
-            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json, &unexpiring) => Ok(Box::new(eviction)),
+            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json, &unexpiring) => {
+                Ok(Box::new(eviction))
+            }
             Err(_) if let Some(trim) = kvs_engine::collection::Trim::from_json(json) => Ok(Box::new(trim)),
             // A member that has just lost the leadership may forward a step of its housekeeping.
             Err(_) if let Some(retire) = kvs_engine::collection::Retire::from_json(json) => Ok(Box::new(retire)),

@@ -135,7 +135,8 @@ impl Program for Evict {
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         for key in &self.keys {
-            let is_spared = draft.peek(key)?.is_some_and(|held| self.unexpiring.spares(key, held.kind, held.expires_at));
+            let is_spared =
+                draft.peek(key)?.is_some_and(|held| self.unexpiring.spares(key, held.kind, held.expires_at));
             if !is_spared && draft.remove(key)? {
                 draft.publish(EVICTED_CHANNEL.to_vec(), key.clone());
             }
@@ -144,7 +145,8 @@ impl Program for Evict {
     }
 
     fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
+        to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() })
+            .expect("keys can be written as JSON")
     }
 
     fn to_operation(&self) -> (Operation, Conversion) {

@@ -127,7 +127,8 @@ impl<'a> Evictor<'a> {
     fn evict_oldest(&mut self) -> Result<bool> {
         let _running = self.remover.background.begin_job();
         let mut segments = self.remover.reader.log.segments.all();
-        self.with_spared_keys = segments.iter().map(|it| it.id).filter(|id| self.with_spared_keys.contains(id)).collect();
+        self.with_spared_keys =
+            segments.iter().map(|it| it.id).filter(|id| self.with_spared_keys.contains(id)).collect();
         segments.retain(|segment| segment.sealed.get().is_some() && !segment.is_damaged());
         let known = std::mem::take(&mut self.oldest);
         self.oldest.extend(segments.iter().filter_map(|segment| Some((segment.id, *known.get(&segment.id)?))));
