@@ -256,7 +256,7 @@ impl Core {
     }
 
     pub(super) fn is_eviction_blocked(&self) -> bool {
-        self.writer.headroom.as_ref().is_some_and(|headroom| headroom.is_blocked())
+        self.writer.headroom.as_ref().is_some_and(Headroom::is_blocked)
     }
 
     pub(super) fn stats(&self) -> Stats {
