@@ -562,8 +562,8 @@ spec:
                       rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''32Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Pi'')) <= 0'
                   onlyExpiring:
                     description: |-
-                      If true, only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel. Defaults to false.
-                      Servers of version 0.5.0 and older ignore it.
+                      If true, only keys with an expiry are evicted. If false, all keys of the cache are, also jobs and tags. If unset,
+                      a key without an expiry is evicted only if it is a string under prefixes. Servers of version 0.9.0 treat unset as false.
                     type: boolean
                   prefixes:
                     description: The prefixes of the keys that are cache, in any database. A prefix has no comma, no white space and no final *.
