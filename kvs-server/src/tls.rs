@@ -52,7 +52,7 @@ impl Tls {
         metrics: TlsMetrics,
     ) -> Result<Arc<Self>, ServerError> {
         let loaded = load_files(&settings)?;
-        metrics.serves(loaded.first_expiring);
+        metrics.serves(loaded.limiting);
         // The member must start, because its group needs its vote.
         if let Err(Refusal { error, .. }) = check_validity(&settings, &loaded) {
             tracing::error!(%error, "clients will refuse the certificate");
@@ -70,7 +70,7 @@ impl Tls {
         let loaded = load_files(&self.settings)?;
         check_validity(&self.settings, &loaded)?;
 
-        self.metrics.serves(loaded.first_expiring);
+        self.metrics.serves(loaded.limiting);
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = loaded.config;
         Ok(())
     }

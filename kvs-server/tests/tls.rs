@@ -44,7 +44,7 @@ fn tls_1_2_and_1_3_work_and_a_client_with_another_ca_fails() {
     assert!(error.contains("invalid peer certificate"), "{error}");
     let [start, expiry] =
         ["start", "expiry"].map(|end| server.metric(&format!("kvs_tls_certificate_{end}_timestamp_seconds")));
-    // The server's own certificate is valid until the year 4096. The metric shows the earliest expiry in the chain.
+    // The server's own certificate is valid until the year 4096. The metric shows the earlier expiry of its CA.
     assert_eq!(expiry, 2_240_524_800.0);
     assert!(start > 0.0 && start < expiry, "{start}");
     until("the failed handshake is counted", || {
@@ -446,12 +446,13 @@ fn a_renewed_certificate_is_taken_although_its_chain_has_an_expired_cross_signat
     let config = client_config(&ca, None);
     let old = certificate_met(&server, &config);
 
-    let mut renewed = ca.server();
+    let mut renewed = ca.beginning("localhost", 1_700_000_000);
     renewed.certificate += &Ca::new().under(2020);
     files.replace(&renewed);
 
     until("the renewed certificate is served", || (certificate_met(&server, &config) != old).then_some(()));
-    assert_eq!(server.metric("kvs_tls_certificate_expiry_timestamp_seconds"), 1_609_372_800.0, "the end of 2020");
+    assert_eq!(server.metric("kvs_tls_certificate_start_timestamp_seconds"), 1_700_000_000.0);
+    assert!(server.metric("kvs_tls_certificate_expiry_timestamp_seconds") > 4_000_000_000.0, "the own certificate");
     assert_names(&server.stop(), &["has an expired certificate"]);
 }
 

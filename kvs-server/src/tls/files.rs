@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kvs_protocol::certificate::{Validity, validity};
+use kvs_protocol::certificate::{Validity, limiting_validity, validity};
 use kvs_protocol::names::ClientCertificates;
 use kvs_protocol::without_byte_order_mark;
 use rustls::pki_types::pem::PemObject as _;
@@ -24,7 +24,9 @@ pub(super) struct Loaded {
     /// The period of the server's own certificate. Clients may ignore each other one, such as a cross-signature.
     own: Option<Validity>,
     /// The period of the certificate in the chain that expires first.
-    pub(super) first_expiring: Option<Validity>,
+    first_expiring: Option<Validity>,
+    /// The period of the certificate whose expiry stops clients.
+    pub(super) limiting: Option<Validity>,
 }
 
 impl Loaded {
@@ -60,6 +62,7 @@ pub(super) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> 
     let own = validity(&chain[0]);
     let first_expiring =
         chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
+    let limiting = limiting_validity(&chain);
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
@@ -91,7 +94,7 @@ pub(super) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> 
         // handshake without checking it again.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
-    Ok(Loaded { config: Arc::new(config), own, first_expiring })
+    Ok(Loaded { config: Arc::new(config), own, first_expiring, limiting })
 }
 
 fn has_expired(validity: Validity) -> bool {
