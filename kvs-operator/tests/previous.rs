@@ -81,7 +81,7 @@ fn template(set: &StatefulSet) -> String {
 #[test]
 fn pod_templates_match_those_of_each_release() {
     for (store, before) in
-        ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"].into_iter().flat_map(released)
+        ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"].into_iter().flat_map(released)
     {
         let upgraded = reconcile(&store, &reconcile(&store, &before));
         assert_eq!(template(&upgraded), template(&before), "every pod restarts");

@@ -38,6 +38,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("held-jobs-877e1ac8", 6),
     ("release-877e1ac8", 10),
     ("format-11", 11),
+    ("release-cd639b1b", 11),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
