@@ -180,6 +180,20 @@ fn the_client_presents_its_certificate() {
     outcome.assert_fails_naming(2, &["--tls-cert", "--tls-key"]);
 }
 
+#[test]
+fn the_server_and_the_client_read_certificates_in_utf_16() {
+    let certificates = Certificates::new();
+    let files = ["ca.crt", "client.crt", "client.key", "server.crt", "server.key"].map(|name| certificates.file(name));
+    for file in &files {
+        let text = format!("\u{feff}{}", fs::read_to_string(file).unwrap());
+        fs::write(file, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    }
+    let [ca, certificate, key, ..] = &files;
+    let directory = tempfile::tempdir().unwrap();
+    let server = certificates.server(directory.path(), &["--tls-client-ca".to_owned(), ca.clone()]);
+    server.run(["count", "--tls-ca", ca, "--tls-cert", certificate, "--tls-key", key]).assert_prints("0\n");
+}
+
 /// Starts a fake API server whose KvsStore has `spec`.
 fn cluster(server: &Server, spec: Value, directory: &Path) -> Cluster {
     let cluster = Cluster::start(Some(server.addr));
@@ -208,7 +222,8 @@ fn credentials_come_from_the_secrets_of_a_store() {
     });
     let cluster = cluster(&server, spec, directory.path());
     let text = |name: &str| fs::read_to_string(certificates.file(name)).unwrap();
-    let ca = fields([("ca.crt", text("ca.crt"))]);
+    // Some editors add a byte order mark.
+    let ca = fields([("ca.crt", format!("\u{feff}{}", text("ca.crt")))]);
     cluster.state().secrets.insert("orders-tls".into(), ca);
     let kubeconfig = directory.path().join("kubeconfig");
     let ask = |arguments: &[&str]| run(client(arguments).args(["--store", STORE, "--kubeconfig"]).arg(&kubeconfig));

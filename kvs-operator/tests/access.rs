@@ -99,6 +99,27 @@ fn each_error_in_a_secret_has_its_own_reason() {
 }
 
 #[test]
+fn secrets_with_a_byte_order_mark_are_usable() {
+    let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
+    let store = valid(&store_with(TOKEN));
+    let encodings: [fn(String) -> Vec<u8>; 2] =
+        [String::into_bytes, |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect()];
+    for encode in encodings {
+        let marked = |data: &[(&str, &str)]| {
+            let entry =
+                |(name, text): &(&str, &str)| ((*name).to_owned(), ByteString(encode(format!("\u{feff}{text}"))));
+            Secret { data: Some(data.iter().map(entry).collect()), ..Secret::default() }
+        };
+        let tls = marked(&[("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &chain)]);
+        assert!(certificate(MUTUAL, Some(&tls)).unwrap().has_authorities);
+
+        let token = |text| check_token(&store, store.token_secret.as_ref().unwrap(), Some(&marked(&[("token", text)])));
+        assert_eq!(token("s3cret\r\n"), Ok(()));
+        assert_eq!(reason(token("\r\n")), "TokenUnusable");
+    }
+}
+
+#[test]
 fn messages_never_contain_secret_data() {
     let (chain, key) = pair(&["orders.shop.svc"], -1, 90);
     let (_, other) = pair(&["x"], -1, 90);

@@ -25,6 +25,7 @@ use verifier::Verifier;
 
 use crate::client::{Client, ClientError};
 use crate::request::Token;
+use crate::text_file;
 
 /// How to connect to a server. The default is plain TCP without authentication.
 #[derive(Debug, Clone, Default)]
@@ -94,7 +95,7 @@ impl ClientTls {
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
-                let key = PrivateKeyDer::from_pem_slice(key)
+                let key = PrivateKeyDer::from_pem_slice(&text_file::decode(key))
                     .map_err(|_| TlsError::NoPem { what: "the client's private key" })?;
                 builder.with_client_auth_cert(certificates("the client's certificate", certificate)?, key)?
             }
@@ -112,7 +113,7 @@ impl ClientTls {
 }
 
 fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text_file::decode(pem)).collect();
     found.ok().filter(|found| !found.is_empty()).ok_or(TlsError::NoPem { what })
 }
 

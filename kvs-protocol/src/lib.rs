@@ -8,6 +8,7 @@
 //! * [`BatchInput`]: a batch of changes that a command reads from standard input.
 //! * [`resp`]: the same requests and responses in the protocol of Redis.
 //! * [`certificate`]: the validity of a certificate.
+//! * [`text_file`]: the encodings of certificates, tokens and the configuration file.
 //! * [`metric`]: the description of an exported metric; the server and the operator each have a catalogue.
 //! * [`termination`]: the line that a server writes before it exits with an error.
 //! * [`backup_record`]: the checksums and the report of a completed backup.
@@ -63,6 +64,7 @@ pub mod slow;
 pub mod status;
 pub mod termination;
 mod text;
+pub mod text_file;
 pub mod version;
 pub mod watch;
 

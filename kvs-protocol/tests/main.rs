@@ -4,5 +4,6 @@
 mod client;
 mod databases;
 mod shards;
+mod text_file;
 mod watch;
 mod wire;

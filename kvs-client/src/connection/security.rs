@@ -3,18 +3,16 @@
 //!
 //! Invariants: a flag takes precedence over a Secret. No error or output contains any part of a token or a private key.
 
-use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kvs_protocol::secrets::{file_name, without_argument};
-use kvs_protocol::{ClientTls, ConnectOptions, TlsError, Token, without_byte_order_mark};
+use kvs_protocol::{ClientTls, ConnectOptions, TlsError, Token, text_file};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
 
 use crate::error::{Error, cannot_read};
-use crate::input::decoded;
 
 /// The maximum length of a token, in bytes. It must fit into the small request that a server accepts before
 /// authentication.
@@ -118,8 +116,7 @@ pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
         databases: Option<Vec<u8>>,
         flush: Option<bool>,
     }
-    // Some editors add a byte order mark, which the server ignores too.
-    let bytes = without_byte_order_mark(bytes);
+    let bytes = &text_file::decode(bytes);
     let alone = parse_token(bytes);
     // Don't return the parser's error, because it could quote a token.
     let Ok(File { mut tokens }) = serde_yaml::from_slice(bytes) else { return alone };
@@ -144,16 +141,11 @@ fn read_token(file: &Path) -> Result<Token, Error> {
     parse_token_file(&bytes).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
 }
 
-/// Reads a file without the byte order mark that some editors add. If the mark is that of UTF-16, converts the text.
+/// Reads a file, and [decodes](text_file::decode) it.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Error> {
-    let bytes = std::fs::read(file).and_then(|bytes| match bytes[..] {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            io::read_to_string(decoded(Box::new(Cursor::new(bytes)))?).map(Vec::from)
-        }
-        _ => Ok(bytes),
-    });
-    let bytes = bytes.map_err(|error| Error::Security(cannot_read(file_name(file), &error).to_string()))?;
-    Ok(without_byte_order_mark(&bytes).to_vec())
+    let bytes =
+        std::fs::read(file).map_err(|error| Error::Security(cannot_read(file_name(file), &error).to_string()))?;
+    Ok(text_file::decode(&bytes).to_vec())
 }
 
 /// Reads a file that must contain a certificate. The content is checked here, because a later TLS error could not name
@@ -187,6 +179,8 @@ mod tests {
     fn a_secret_holds_a_token_or_a_token_file() {
         assert_eq!(parse_token_file(b"secret\n"), Ok(Token::new("secret")));
         assert_eq!(parse_token_file("\u{feff}secret\r\n".as_bytes()), Ok(Token::new("secret")));
+        let utf16 = Vec::from_iter("\u{feff}secret\r\n".encode_utf16().flat_map(u16::to_le_bytes));
+        assert_eq!(parse_token_file(&utf16), Ok(Token::new("secret")));
         let file = b"tokens:\n- {name: a, role: read, token: reader}\n- {name: b, role: write, sha256: 00}\n\
                      - {name: c, role: write, token: writer}\n";
         assert_eq!(parse_token_file(file), Ok(Token::new("writer")));

@@ -10,6 +10,7 @@
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::certificate::validity;
+use kvs_protocol::text_file;
 use kvs_resources::reasons;
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
@@ -144,7 +145,7 @@ pub fn check_token(store: &ValidStore, wanted: &SecretKeyRef, secret: Option<&Se
     let SecretKeyRef { name, key } = wanted;
     let secret = secret.ok_or_else(|| missing(name, &store.namespace, &format!("the token under the key {key}")))?;
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
-    if std::str::from_utf8(bytes).is_ok_and(|text| !text.trim().is_empty()) {
+    if std::str::from_utf8(&text_file::decode(bytes)).is_ok_and(|text| !text.trim().is_empty()) {
         return Ok(());
     }
     let message = format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
@@ -191,7 +192,7 @@ pub fn check_certificate(
     };
     let no_certificate = |key: &str| unusable(key, "has no certificate");
     let chain = certificates(part(CERTIFICATE_KEY)?).ok_or_else(|| no_certificate(CERTIFICATE_KEY))?;
-    let private = PrivateKeyDer::from_pem_slice(part(PRIVATE_KEY_KEY)?)
+    let private = PrivateKeyDer::from_pem_slice(&text_file::decode(part(PRIVATE_KEY_KEY)?))
         .map_err(|_| unusable(PRIVATE_KEY_KEY, "has no private key"))?;
     if *is_mutual && !can_verify_clients(certificates(part(CA_KEY)?).ok_or_else(|| no_certificate(CA_KEY))?) {
         return Err(unusable(CA_KEY, "has no CA certificate"));
@@ -234,7 +235,7 @@ fn value<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
 
 /// Parses the certificates in `pem`; `None` if `pem` is invalid or contains no certificate.
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text_file::decode(pem)).collect();
     found.ok().filter(|found| !found.is_empty())
 }
 

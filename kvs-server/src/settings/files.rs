@@ -15,7 +15,7 @@ use std::time::SystemTime;
 
 use kvs_engine::storage::check_file;
 use kvs_protocol::secrets::file_name;
-use kvs_protocol::without_byte_order_mark;
+use kvs_protocol::text_file;
 use zeroize::Zeroizing;
 
 use crate::digest::{Digest, digest};
@@ -75,18 +75,9 @@ pub(super) fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     read_bounded(path)
 }
 
-/// Decodes a file as UTF-8, or as UTF-16 if it begins with that byte order mark, as files from Windows PowerShell do.
-/// Strips the mark, which would cause an indentation error in YAML, or become part of the first token in a token file.
+/// Decodes a file that must be text: UTF-8, or UTF-16 with a byte order mark.
 pub(crate) fn text_of(bytes: &[u8]) -> Result<Zeroizing<String>, &'static str> {
-    let from_utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks() else { return None };
-        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>().ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
-        _ => std::str::from_utf8(without_byte_order_mark(bytes)).ok().map(str::to_owned),
-    };
+    let text = std::str::from_utf8(&text_file::decode(bytes)).ok().map(str::to_owned);
     text.map(Zeroizing::new).ok_or("is not UTF-8; save it as UTF-8 text")
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvs_protocol::certificate::{Validity, limiting_validity, validity};
 use kvs_protocol::names::ClientCertificates;
-use kvs_protocol::without_byte_order_mark;
+use kvs_protocol::text_file;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -57,7 +57,7 @@ impl Loaded {
 pub(super) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> {
     let TlsSettings { cert, key, clients } = settings;
     let chain = certificates("tls-cert", cert)?;
-    let private = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&read_file("tls-key", key)?))
+    let private = PrivateKeyDer::from_pem_slice(&text_file::decode(&read_file("tls-key", key)?))
         .map_err(|_| file_error("tls-key", key, "holds no private key as PEM"))?;
     let own = validity(&chain[0]);
     let first_expiring =
@@ -103,7 +103,7 @@ fn has_expired(validity: Validity) -> bool {
 
 fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {
     let text = read_file(setting, path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(without_byte_order_mark(&text)).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text_file::decode(&text)).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
         _ => Err(file_error(setting, path, "holds no certificate as PEM")),
