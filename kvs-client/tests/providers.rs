@@ -5,13 +5,15 @@
 use std::fs;
 use std::io::Read as _;
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
 
 use kvs_testing::{Group, Running};
 use serde_json::json;
 
+use crate::support::certificates::Certificates;
 use crate::support::proxy::{self, Action};
 use crate::support::s3::{KEY, S3, SECRET};
-use crate::support::{Server, free_address, programs, run, tool, until, until_slowly, with_input};
+use crate::support::{Server, client, free_address, programs, run, tool, until, until_slowly, with_input};
 
 #[test]
 #[ignore = "slow; make test-long SUITE=slow runs it"]
@@ -26,6 +28,25 @@ fn azurite_holds_backups_and_an_archive() {
     let settings =
         [("AZURE_STORAGE_ENDPOINT", &*format!("http://{addr}/shop")), ("AZURE_STORAGE_ACCOUNT_NAME", "shop")];
     check("az", 11 << 20, &settings, ("AZURE_STORAGE_ACCOUNT_KEY", key), ("canary11", "denied access"));
+}
+
+#[test]
+fn a_blank_key_of_azure_hides_no_other_credentials_and_a_ca_bundle_may_have_a_byte_order_mark() {
+    let (sender, requests) = mpsc::channel();
+    let url = proxy::start(free_address(), move |head| {
+        sender.send(head.to_owned()).unwrap();
+        Action::Respond(200, "<EnumerationResults><Blobs/></EnumerationResults>".to_owned())
+    });
+    let certificates = Certificates::new();
+    let ca = certificates.file("ca.crt");
+    fs::write(&ca, format!("\u{feff}{}", fs::read_to_string(&ca).unwrap())).unwrap();
+
+    let mut list = client(["backups", "az://backups/orders"]);
+    list.env_clear().env("AZURE_STORAGE_ENDPOINT", url).env("AZURE_STORAGE_ACCOUNT_NAME", "shop");
+    list.env("AZURE_STORAGE_ACCOUNT_KEY", "").env("AZURE_STORAGE_SAS_TOKEN", "sig=canary").env("AWS_CA_BUNDLE", ca);
+    let listed = run(&mut list);
+    let request = requests.try_recv().expect(&listed.errors);
+    assert!(request.contains("sig=canary") && !request.contains("authorization:"), "{request}");
 }
 
 /// The client uses the XML API of Google, which follows that of S3. The S3 server can't check Google's tokens, and

@@ -6,8 +6,7 @@
 use std::error::Error;
 use std::{io, iter};
 
-use hyper::StatusCode;
-use hyper::http::response::Parts;
+use hyper::{HeaderMap, StatusCode};
 use object_store::client::{HttpError, HttpErrorKind};
 
 use crate::error::{Cause, ServiceError};
@@ -16,10 +15,10 @@ use crate::error::{Cause, ServiceError};
 const MAX_WORD_BYTES: usize = 64;
 
 /// The error for an unsuccessful response of `host`. Returns `None` for a missing object, which `object_store` handles.
-pub(super) fn of_response(host: &str, response: &Parts, body: &[u8]) -> Option<HttpError> {
+pub(super) fn of_response(host: &str, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Option<HttpError> {
     let body = String::from_utf8_lossy(body);
     let code = element(&body, "Code");
-    let cause = match (response.status.as_u16(), code.unwrap_or_default()) {
+    let cause = match (status.as_u16(), code.unwrap_or_default()) {
         (_, "NoSuchBucket" | "ContainerNotFound") => Some(Cause::BucketNotFound),
         // versitygw reports an unknown access key with the status 404.
         (_, "XAdminUserNotFound") => Some(Cause::AccessDenied),
@@ -31,13 +30,22 @@ pub(super) fn of_response(host: &str, response: &Parts, body: &[u8]) -> Option<H
         (408 | 500 | 502..=506 | 508..=599, _) | (_, "RequestTimeout") => Some(Cause::Unreachable),
         _ => None,
     };
-    let mut detail = format!("{host} responded with {}", status_line(response.status, code));
-    let region = response.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
+    let mut detail = format!("{host} responded with {}", status_line(status, code));
+    let region = headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
     if let (None, Some(region)) = (cause, region.filter(|region| is_word(region)).or(element(&body, "Region"))) {
         detail += &format!("; the bucket is in the region {region}");
     }
     let is_temporary = matches!(cause, Some(Cause::Throttled | Cause::Unreachable));
-    Some(http_error(is_temporary, ServiceError { cause, detail, status: Some(response.status.as_u16()) }))
+    Some(http_error(is_temporary, ServiceError { cause, detail, status: Some(status.as_u16()) }))
+}
+
+/// The error for the first failed part of a batch. Azure deletes blobs in a batch that succeeds as a whole, and has a
+/// response for each blob in its body. `object_store` would retry none of these.
+pub(super) fn of_batch(host: &str, body: &[u8]) -> Option<HttpError> {
+    String::from_utf8_lossy(body).split("\r\nHTTP/1.1 ").skip(1).find_map(|response| {
+        let status = response.get(..3)?.parse().ok().filter(|status: &StatusCode| !status.is_success())?;
+        of_response(host, status, &HeaderMap::new(), response.as_bytes())
+    })
 }
 
 /// The error for a connection to `host` that failed or broke.

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_protocol::secrets;
+use kvs_protocol::{secrets, text_file};
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
@@ -30,6 +30,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(4);
 /// The variables with the only key of a service, which are also the names of its files.
 const AZURE_KEY: &str = "AZURE_STORAGE_ACCOUNT_KEY";
 const GOOGLE_KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
+/// The variable in which Azure App Service and Container Apps name the endpoint of the managed identity.
+const AZURE_IDENTITY: &str = "IDENTITY_ENDPOINT";
 /// The endings of the variables that name a file with credentials.
 const FILE_ENDINGS: [&str; 4] = ["_TOKEN_FILE", "_APPLICATION_CREDENTIALS", "_SERVICE_ACCOUNT", "_ACCOUNT_PATH"];
 
@@ -52,7 +54,7 @@ pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocati
                 .with_retry(retry),
         ),
         "az" => azure(
-            configure(MicrosoftAzureBuilder::from_env(), "AZURE_", MicrosoftAzureBuilder::with_config)?
+            configure(azure_builder()?, "AZURE_", MicrosoftAzureBuilder::with_config)?
                 .with_container_name(name)
                 .with_http_connector(transport)
                 .with_retry(retry),
@@ -92,6 +94,14 @@ fn google(mut builder: GoogleCloudStorageBuilder) -> object_store::Result<Servic
         builder = builder.with_credentials(Arc::new(KeyFile::new(Path::new(&directory).join(GOOGLE_KEY), parse)));
     }
     builder.build().map(|store| Service::new(Arc::clone(store.credentials()), store))
+}
+
+/// A builder with the only variable of Azure that lacks its prefix. `from_env` would also apply the blank variables.
+fn azure_builder() -> Result<MicrosoftAzureBuilder, InvalidLocation> {
+    let builder = MicrosoftAzureBuilder::new();
+    let Some(endpoint) = variable(AZURE_IDENTITY) else { return Ok(builder) };
+    check(AZURE_IDENTITY, &endpoint)?;
+    Ok(builder.with_msi_endpoint(endpoint))
 }
 
 fn azure(mut builder: MicrosoftAzureBuilder) -> object_store::Result<Service> {
@@ -158,7 +168,8 @@ fn roots() -> Result<RootCertStore, InvalidLocation> {
     let Some(file) = variable("AWS_CA_BUNDLE") else { return Ok(roots) };
     let invalid = |cause: &str| InvalidLocation(format!("AWS_CA_BUNDLE: {cause}; name a PEM file with the CA"));
     let text = std::fs::read(file).map_err(|error| invalid(&format!("cannot read the file: {error}")))?;
-    let (added, _) = roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text).flatten());
+    let (added, _) =
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text_file::decode(&text)).flatten());
     if added == 0 { Err(invalid("the file contains no certificate")) } else { Ok(roots) }
 }
 

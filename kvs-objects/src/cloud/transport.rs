@@ -85,6 +85,7 @@ impl Connections {
         let agent = HeaderValue::from_static(concat!("aryavarth-kvs/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().insert(USER_AGENT, agent);
         let is_listing = request.uri().query().is_some_and(listing::is_listing);
+        let is_batch = request.uri().query().is_some_and(|query| query.split('&').any(|it| it == "comp=batch"));
         let response = self.0.request(request).await.map_err(|error| failure::of_connection(&host, &error))?;
         let (head, body) = response.into_parts();
         if head.status.is_success() && is_listing {
@@ -92,12 +93,19 @@ impl Connections {
             let text = listing::without_foreign_keys(&String::from_utf8_lossy(&text));
             return Ok(HttpResponse::from_parts(head, text.into_bytes().into()));
         }
+        if head.status.is_success() && is_batch {
+            let body = body.collect().await.map_err(|error| failure::of_connection(&host, &error))?.to_bytes();
+            return match failure::of_batch(&host, &body) {
+                Some(error) => Err(error),
+                None => Ok(HttpResponse::from_parts(head, body.into())),
+            };
+        }
         if head.status.is_success() {
             let body = body.map_err(move |error| failure::of_connection(&host, &error));
             return Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)));
         }
         let body = Limited::new(body, MAX_ERROR_BYTES).collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-        match failure::of_response(&host, &head, &body) {
+        match failure::of_response(&host, head.status, &head.headers, &body) {
             Some(error) => Err(error),
             None => Ok(HttpResponse::from_parts(head, Vec::new().into())),
         }
