@@ -4,6 +4,7 @@
 //! is opened. A flag takes precedence over its environment variable, and the variable over the default. An empty
 //! environment variable counts as unset.
 
+mod batch;
 mod commands;
 mod connection;
 mod data;
@@ -220,7 +221,7 @@ mod tests {
         let Command::Data(DataCommand::Set { key, value, .. }) = parse("set -1 -2.5").unwrap().unwrap().command else {
             panic!("a set")
         };
-        assert_eq!((key.to_str(), value.to_str()), (Some("-1"), Some("-2.5")));
+        assert_eq!((key.to_str(), value.unwrap().to_str()), (Some("-1"), Some("-2.5")));
     }
 
     /// A flag's environment variable is either declared to clap or named in the flag's help text.

@@ -1,9 +1,9 @@
-//! Reads the input of commands: a value from its argument, from a file (`@FILE`) or from standard input (`-`), and
+//! Reads the input of commands: a value from its argument, from a file (`--file`) or from standard input (`-`), and
 //! lines of text (see `lines`).
 //!
 //! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the runtime's
 //! thread. If a value exceeds the largest size that a server can accept, the client stops reading and refuses the
-//! value. A notice reports each value that is not its argument, because a script may have meant `-` or `@name` as text.
+//! value. A notice reports a value from `-`, because a script may have meant it as text.
 
 mod decode;
 mod lines;
@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use crate::error::{Error, cannot_read};
 use crate::output::print_info;
 
-pub(crate) use decode::{decoded, is_rdb};
+pub(crate) use decode::is_rdb;
 pub(crate) use lines::{Lines, MAX_LINE_BYTES, Position};
 
 /// Whether a command can read standard input.
@@ -50,30 +50,54 @@ impl Input {
     }
 }
 
-/// Reads the value that an argument names. With `literal`, the argument is always the value itself.
-pub(crate) async fn value(argument: OsString, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
-    let (file, name) = match argument.as_bytes() {
-        b"-" if !literal => {
-            let file = input.take()?;
-            if std::io::stdin().is_terminal() {
-                print_info("type the value, then Ctrl-D");
-            }
-            (file, INPUT_NAME.into())
+/// A word of `set` or `batch`.
+#[derive(Debug)]
+pub(crate) enum Argument {
+    Text(OsString),
+    /// The file that `--file` names in place of a value.
+    File(OsString),
+}
+
+/// Reads the value that an argument names. With `literal`, a text is always the value itself.
+pub(crate) async fn value(argument: Argument, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
+    match argument {
+        Argument::File(path) if path == "-" => value_of_input(input).await,
+        Argument::File(path) => {
+            let (file, name) = open(Path::new(&path)).await?;
+            read_bounded(file, &name).await
         }
-        [b'@', path @ ..] if !literal => {
-            let path = OsStr::from_bytes(path);
-            let name = path.to_string_lossy();
-            // The user may have meant `@name` as literal text, so the error mentions `--literal`.
-            let hint = "@FILE reads the value from a file, so add --literal to store the text itself";
-            let file = File::open(path).await.map_err(|error| format!("cannot read '{name}': {error}; {hint}"));
-            (file.map_err(Error::Data)?, name)
+        Argument::Text(text) if literal => Ok(text.into_vec()),
+        Argument::Text(text) if text == "-" => {
+            let value = value_of_input(input).await?;
+            print_info(&format!(
+                "read the value from {INPUT_NAME} ({} bytes); --literal stores '-' itself",
+                value.len()
+            ));
+            Ok(value)
         }
-        _ => return Ok(argument.into_vec()),
-    };
-    let value = read_bounded(file, &name).await?;
-    let (bytes, argument) = (value.len(), argument.display());
-    print_info(&format!("read the value from {name} ({bytes} bytes); --literal stores '{argument}' itself"));
-    Ok(value)
+        Argument::Text(text) => match file_after_at_sign(&text) {
+            Some(file) => Err(Error::Usage(format!(
+                "the value '@{0}' names a file; write --file '{0}' in its place to store the content, or add --literal \
+                 to store the text",
+                file.display()
+            ))),
+            None => Ok(text.into_vec()),
+        },
+    }
+}
+
+/// The existing file that a text such as `@photo.jpg` names. A script may mean its content, as with curl.
+pub(crate) fn file_after_at_sign(text: &OsStr) -> Option<&Path> {
+    let path = Path::new(OsStr::from_bytes(text.as_bytes().strip_prefix(b"@")?));
+    path.metadata().is_ok_and(|found| !found.is_dir()).then_some(path)
+}
+
+async fn value_of_input(input: &mut Input) -> Result<Vec<u8>, Error> {
+    let file = input.take()?;
+    if std::io::stdin().is_terminal() {
+        print_info("type the value, then Ctrl-D");
+    }
+    read_bounded(file, INPUT_NAME).await
 }
 
 /// The name that error messages use for standard input.
@@ -106,30 +130,4 @@ async fn read_bounded(input: impl AsyncRead + Unpin, name: &str) -> Result<Vec<u
         )));
     }
     Ok(bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_first_character_selects_the_source() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "contents").unwrap();
-        let name = format!("@{}", file.path().display());
-        let read = async |text: &str, literal| value(text.into(), literal, &mut Input::Prompt).await;
-        for (text, literal) in [("v", false), ("-1", false), (name.as_str(), true), ("-", true)] {
-            assert_eq!(read(text, literal).await.unwrap(), text.as_bytes());
-        }
-        assert_eq!(read(&name, false).await.unwrap(), b"contents");
-        assert!(matches!(read("-", false).await, Err(Error::Usage(_))));
-    }
-
-    #[tokio::test]
-    async fn a_missing_value_file_error_mentions_literal() {
-        for argument in ["@nobody-has-this-file", "@"] {
-            let error = value(argument.into(), false, &mut Input::Prompt).await.unwrap_err().to_string();
-            assert!(error.contains(&format!("'{}'", &argument[1..])) && error.contains("--literal"), "{error}");
-        }
-    }
 }

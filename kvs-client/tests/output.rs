@@ -52,8 +52,7 @@ fn binary_values_are_base64_in_json_and_unchanged_in_raw() {
     let (server, directory) = server();
     let file = directory.path().join("value");
     fs::write(&file, [0xff, 0, b'\n']).unwrap();
-    let value = format!("@{}", file.display());
-    server.run(["set", "k", &value]).assert_notes("", "(3 bytes)");
+    server.run(["set", "k", "--file", file.to_str().unwrap()]).assert_prints("");
     assert_eq!(server.run(["get", "k", "-o", "raw"]).output, [0xff, 0, b'\n']);
     assert_eq!(server.run(["get", "k"]).output, [0xff, 0, b'\n', b'\n']);
     let found = objects(&server.run(["get", "k", "-o", "json"]));
@@ -72,16 +71,59 @@ fn values_come_from_files_and_standard_input() {
     server.run(["get", "k"]).assert_prints("from a pipe\n\n");
     let file = directory.path().join("value");
     fs::write(&file, "from a file").unwrap();
-    server.run(["set", "k", &format!("@{}", file.display())]).assert_notes("", "--literal");
+    run(server.client(["set", "k", "--file"]).arg(&file)).assert_prints("");
     server.run(["get", "k"]).assert_prints("from a file\n");
-    for literal in ["-", "@nothing"] {
-        server.run(["set", "--literal", "k", literal]).assert_prints("");
-        server.run(["get", "k"]).assert_prints(&format!("{literal}\n"));
-    }
-    let missing = server.run(["set", "k", "@/nonexistent/value"]);
-    missing.assert_fails_naming(7, &["'/nonexistent/value'", "os error 2", "--literal"]);
+    with_input(&server, &["set", "k", "--file", "-"], b"piped").assert_prints("");
+    server.run(["get", "k"]).assert_prints("piped\n");
+    server.run(["set", "--literal", "k", "-"]).assert_prints("");
+    server.run(["get", "k"]).assert_prints("-\n");
+
+    server.run(["set", "k"]).assert_fails_naming(2, &["VALUE"]);
+    run(server.client(["set", "k", "v", "--file"]).arg(&file)).assert_fails_naming(2, &["VALUE", "--file"]);
+    let missing = server.run(["set", "k", "--file", "/nonexistent/value"]);
+    missing.assert_fails_naming(7, &["/nonexistent/value", "os error 2"]);
     let endless = run(server.client(["set", "k", "-"]).stdin(File::open("/dev/zero").unwrap()));
     endless.assert_fails_naming(7, &["standard input", "67108864"]);
+}
+
+#[test]
+fn a_value_with_an_at_sign_is_text_and_is_refused_if_it_names_a_file() {
+    let (server, _data_dir) = server();
+    let here = tempfile::tempdir().unwrap();
+    fs::write(here.path().join("alice"), "a file").unwrap();
+    fs::create_dir(here.path().join("team")).unwrap();
+    let typed = |line: &str| run(server.client(line.split(' ')).current_dir(here.path()));
+    let prompted = |line: &str| {
+        let script = here.path().join("script");
+        fs::write(&script, line).unwrap();
+        run(server.client(["repl"]).current_dir(here.path()).stdin(File::open(script).unwrap()))
+    };
+
+    for enter in [&typed as &dyn Fn(&str) -> Outcome, &prompted] {
+        for set in ["set handle", "batch rm other set handle"] {
+            for (words, stored) in [
+                ("@bob", "@bob\n"),
+                ("@", "@\n"),
+                ("@team", "@team\n"),
+                ("--file alice", "a file\n"),
+                ("@alice --literal", "@alice\n"),
+            ] {
+                enter(&format!("{set} {words}")).assert_prints("");
+                server.run(["get", "handle"]).assert_prints(stored);
+            }
+            enter(&format!("{set} @alice")).assert_fails_naming(2, &["--file 'alice'", "--literal"]);
+            server.run(["get", "handle"]).assert_prints("@alice\n");
+        }
+    }
+
+    assert_eq!(prompted("set handle @alice ex 60").code, Some(2));
+    prompted("set handle @bob ex 60\nget handle").assert_prints("OK\n@bob\n");
+    fs::write(here.path().join("bob"), "another file").unwrap();
+    typed("batch set a --file alice set b bob set c --file=bob").assert_prints("");
+    prompted("get a\nget b\nget c").assert_prints("a file\nbob\nanother file\n");
+    for misplaced in ["batch --file alice set a 1", "batch set --file alice 1", "batch rm --file alice"] {
+        typed(misplaced).assert_fails_naming(2, &["--file", "VALUE"]);
+    }
 }
 
 #[test]
@@ -186,17 +228,17 @@ fn a_batch_is_all_or_nothing() {
     server.run(["get", "b"]).assert_prints("-\n");
     let twice = server.run(["batch", "set", "a", "-", "set", "b", "-"]);
     assert!(twice.code == Some(2) && twice.errors.contains("only one value can be `-`"), "{}", twice.errors);
-    let missing = server.run(["batch", "rm", "a", "set", "b", "@/nonexistent"]);
-    missing.assert_fails_naming(7, &["'/nonexistent'"]);
+    let missing = server.run(["batch", "rm", "a", "set", "b", "--file", "/nonexistent"]);
+    missing.assert_fails_naming(7, &["/nonexistent"]);
     server.run(["get", "a"]).assert_prints("@nobody\n");
 }
 
 #[test]
 fn environment_variables_replace_flags() {
     let (server, _data_dir) = server();
-    run(server.client(["set", "k", "@x"]).env("KVS_SET_LITERAL", "1")).assert_prints("");
-    run(server.client(["get", "k"]).env("KVS_OUTPUT", "raw")).assert_prints("@x");
-    run(server.client(["scan"]).env("KVS_SCAN_VALUES", "true")).assert_prints("k\t@x\n");
+    run(server.client(["set", "k", "-"]).env("KVS_SET_LITERAL", "1")).assert_prints("");
+    run(server.client(["get", "k"]).env("KVS_OUTPUT", "raw")).assert_prints("-");
+    run(server.client(["scan"]).env("KVS_SCAN_VALUES", "true")).assert_prints("k\t-\n");
     run(server.client(["scan"]).env("KVS_SCAN_LIMIT", "0")).assert_prints("");
     // An empty environment variable counts as unset.
     let mut command = server.client(["scan"]);
@@ -205,7 +247,7 @@ fn environment_variables_replace_flags() {
     }
     run(&mut command).assert_prints("k\n");
     // A flag overrides the environment variable.
-    run(server.client(["get", "k", "-o", "text"]).env("KVS_OUTPUT", "raw")).assert_prints("@x\n");
+    run(server.client(["get", "k", "-o", "text"]).env("KVS_OUTPUT", "raw")).assert_prints("-\n");
     let outcome = run(client(["get", "k"]).env("KVS_TIMEOUT", "soon"));
     assert!(outcome.assert_fails(2).contains("KVS_TIMEOUT"), "{}", outcome.errors);
 }

@@ -162,7 +162,7 @@ fn an_export_to_a_full_disk_fails_without_creating_the_file() {
     let (server, directory) = server();
     let value = directory.path().join("value");
     fs::write(&value, "v".repeat(500_000)).unwrap();
-    server.run(["set", "k", &format!("@{}", value.display())]).assert_notes("", "500000 bytes");
+    server.run(["set", "k", "--file", value.to_str().unwrap()]).assert_prints("");
     let file = directory.path().join("all.jsonl");
     let runs: [&[&str]; 2] = [&[], &["--resume"]];
     for flags in runs {

@@ -33,7 +33,7 @@ fn the_prompt_keeps_its_own_commands_in_lower_case() {
     run("scan 0").assert_notes("0k\n", "type SCAN");
     run("rm 0k").assert_prints("");
     server.run(["SCAN", "0"]).assert_notes("", "redis SCAN 0");
-    for mixed in ["set k two words", "set k v nx --ttl 5s", "set k @file ex 60", "expire k soon"] {
+    for mixed in ["set k two words", "set k v nx --ttl 5s", "set k @/dev/null ex 60", "expire k soon"] {
         let refused = run(mixed);
         assert!(refused.code == Some(2) && refused.errors.contains("for that of Redis, type"), "{refused:?}");
     }

@@ -7,6 +7,7 @@ use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser as
 use clap::{Args, Subcommand};
 use kvs_protocol::{Expected, Expiry};
 
+use super::batch::BatchWords;
 use super::expiry::expiry;
 use super::parser::without_mark;
 
@@ -15,16 +16,19 @@ use super::parser::without_mark;
 pub(crate) enum DataCommand {
     /// Store a value under a key
     #[command(
-        after_help = "Examples:\n  kvs-client set greeting 'hello, world'\n  kvs-client set lock ann-17 --if-missing --ttl 30s"
+        after_help = "Examples:\n  kvs-client set greeting 'hello, world'\n  kvs-client set photo --file photo.jpg\n  kvs-client set lock ann-17 --if-missing --ttl 30s"
     )]
     Set {
         /// The key; any bytes
         #[arg(value_name = "KEY", allow_negative_numbers = true)]
         key: OsString,
-        /// The value; `-` reads it from standard input, `@FILE` from a file
-        #[arg(value_name = "VALUE", allow_negative_numbers = true)]
-        value: OsString,
-        /// Store VALUE itself, even if it is `-` or begins with `@`
+        /// The value; `-` reads it from standard input
+        #[arg(value_name = "VALUE", allow_negative_numbers = true, required_unless_present = "file")]
+        value: Option<OsString>,
+        /// In place of VALUE, read the value from this file
+        #[arg(long, value_name = "FILE", env = "KVS_SET_FILE", conflicts_with = "value")]
+        file: Option<OsString>,
+        /// Store VALUE itself, even if it is `-`, or `@` and the name of a file
         #[arg(long, env = "KVS_SET_LITERAL", value_parser = BoolishValueParser::new())]
         literal: bool,
         #[command(flatten)]
@@ -152,10 +156,9 @@ Examples:
         after_help = "Examples:\n  kvs-client batch set user/1 Alice set user/2 Bob rm note\n  kvs-client batch < changes.jsonl"
     )]
     Batch {
-        /// `set KEY VALUE` and `rm KEY`, each VALUE as for `set`; by default, JSON lines from standard input, such as {"set":{"key":"k","value":"v"}} and {"rm":{"key":"k"}}
-        #[arg(value_name = "CHANGE", allow_negative_numbers = true)]
-        changes: Vec<OsString>,
-        /// Store each VALUE itself, even if it is `-` or begins with `@`
+        #[command(flatten)]
+        changes: BatchWords,
+        /// Store each VALUE itself, even if it is `-`, or `@` and the name of a file
         #[arg(long, env = "KVS_BATCH_LITERAL", value_parser = BoolishValueParser::new())]
         literal: bool,
     },

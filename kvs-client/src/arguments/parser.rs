@@ -300,7 +300,7 @@ mod tests {
             let Command::Data(DataCommand::Set { value, .. }) = parse(line).unwrap().unwrap().command else {
                 panic!("a set")
             };
-            assert_eq!(value, "-hello");
+            assert_eq!(value.unwrap(), "-hello");
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::connection::scan::{Scan, SeenStrings};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
-use crate::input::{self, Input};
+use crate::input::{self, Argument, Input};
 use crate::output::{self, Output, about, print_info};
 use crate::shell::status;
 use crate::shell::watch;
@@ -37,8 +37,9 @@ pub(crate) async fn run(
     session.set_request_id(matches!(command, DataCommand::Status { .. }).then_some(status::REQUEST_ID));
 
     match command {
-        DataCommand::Set { key, value, literal, options } => {
-            let value = input::value(value, literal, &mut input).await?;
+        DataCommand::Set { key, value, file, literal, options } => {
+            let argument = file.map_or_else(|| Argument::Text(value.unwrap_or_default()), Argument::File);
+            let value = input::value(argument, literal, &mut input).await?;
             change::set(session, key.into_vec(), value, &options, output).await
         }
         DataCommand::Get { key } => output.value(key.as_bytes(), get(session, key.as_bytes()).await?.as_deref()),
@@ -65,9 +66,9 @@ pub(crate) async fn run(
         }
         DataCommand::Watch(flags) => watch::run(session, flags, output).await,
         DataCommand::Batch { changes, literal } => {
-            let changes = match changes.is_empty() {
+            let changes = match changes.0.is_empty() {
                 true => changes_of_input(input).await?,
-                false => changes_of_words(changes, literal, input).await?,
+                false => changes_of_words(changes.0, literal, input).await?,
             };
             let count = changes.len();
             if session.call(Verb::Batch(changes)).await? == Answer::Bool(false) {
@@ -173,20 +174,23 @@ async fn mention_collections(session: &mut Router, prefix: Vec<u8>, mut strings:
     Ok(())
 }
 
-/// Parses the changes of `set KEY VALUE rm KEY ...`. As in the command `set`, the value `-` reads standard input and
-/// `@FILE` reads a file, unless `literal` is true.
-async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input) -> Result<Vec<Change>, Error> {
+/// Parses the changes of `set KEY VALUE rm KEY ...`, and reads each value as the command `set` does.
+async fn changes_of_words(words: Vec<Argument>, literal: bool, mut input: Input) -> Result<Vec<Change>, Error> {
+    let text = |word| match word {
+        Argument::Text(text) => Ok(text),
+        Argument::File(_) => Err(Error::Usage("batch: --file FILE can stand only in place of a VALUE".into())),
+    };
     let mut words = words.into_iter();
     let mut changes = Vec::new();
     while let Some(verb) = words.next() {
-        let verb = verb.to_string_lossy();
+        let verb = text(verb)?.to_string_lossy().into_owned();
         let mut next = |what: &str| words.next().ok_or_else(|| Error::Usage(format!("batch: `{verb}` has no {what}")));
         changes.push(match verb.to_ascii_lowercase().as_str() {
             "set" => {
-                let key = next("KEY")?.into_vec();
+                let key = text(next("KEY")?)?.into_vec();
                 Change::Set { key, value: input::value(next("VALUE")?, literal, &mut input).await? }
             }
-            "rm" | "del" => Change::Remove { key: next("KEY")?.into_vec() },
+            "rm" | "del" => Change::Remove { key: text(next("KEY")?)?.into_vec() },
             _ => {
                 return Err(Error::Usage(format!(
                     "batch: expected `set KEY VALUE` or `rm KEY`, found '{}'",
@@ -270,8 +274,8 @@ mod tests {
     use super::*;
 
     fn changes(line: &str) -> Result<Vec<Change>, Error> {
-        let words = changes_of_words(line.split_whitespace().map(OsString::from).collect(), true, Input::Prompt);
-        words.now_or_never().expect("literal values are there already")
+        let words = line.split_whitespace().map(|word| Argument::Text(word.into())).collect();
+        changes_of_words(words, true, Input::Prompt).now_or_never().expect("literal values are there already")
     }
 
     #[test]

@@ -217,6 +217,9 @@ fn without_flags(line: &str) -> Option<Vec<&str>> {
     while let Some(word) = words.next() {
         if matches!(word, "-o" | "--output" | "--limit" | "--ttl" | "--if-value" | "--prefix" | "--every" | "--count") {
             words.next()?;
+        } else if word == "--file" {
+            // The file stands in place of a value.
+            left.push(words.next()?);
         } else if !word.starts_with("--") && !word.starts_with("-o") {
             // `-1` is a key, not a flag.
             left.push(word);

@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use clap::ValueEnum as _;
 
 use crate::arguments::PromptLine;
+use crate::input::file_after_at_sign;
 use crate::output::Output;
 
 /// The prompt's commands that Redis has too, with other arguments or replies. `select` means the same in both.
@@ -50,8 +51,10 @@ pub(super) fn has_form_of_redis(name: &str, arguments: &[Word]) -> bool {
         return false;
     }
     match (name, values) {
-        // Redis would store the name of a file instead of its content.
-        ("set", [_, value, option, ..]) => !value.starts_with('@') && SET_OPTIONS.contains(&&option[..]),
+        // Redis would store the name of a file whose content may be meant.
+        ("set", [_, _, option, ..]) => {
+            file_after_at_sign(&arguments[1].0).is_none() && SET_OPTIONS.contains(&&option[..])
+        }
         ("expire", [_, seconds, ..]) => is_number(seconds),
         ("exists" | "watch", [_, _, ..]) => true,
         ("scan", [cursor, _, ..]) => is_number(cursor),

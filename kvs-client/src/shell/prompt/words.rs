@@ -277,7 +277,7 @@ mod tests {
             let line = PromptLine::parse(split(&line).unwrap()).unwrap().expect("no request for help");
             assert_eq!(line.output, Some(Output::Raw));
             let PromptCommand::Data(DataCommand::Set { key: found, value, .. }) = line.command else { panic!("a set") };
-            assert_eq!((found.to_str(), value.to_str()), (Some(key), Some("-hello")));
+            assert_eq!((found.to_str(), value.unwrap().to_str()), (Some(key), Some("-hello")));
         }
         let error = PromptLine::parse(split("get a '-x'").unwrap()).unwrap_err().to_string();
         assert!(error.contains("'-x'"), "{error}");
