@@ -80,13 +80,16 @@ spec:
                 properties:
                   keep:
                     description: |-
-                      How far back a restore must be possible, in minutes (m), hours (h), days (d) or weeks (w), such as 36h. Defaults
-                      to 7d.
+                      How far back a restore must be possible, in minutes (min), hours (h), days (d) or weeks (w), such as 36h.
+                      Defaults to 7d.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: keep must be a number from 1 to 9999 with the unit m (minutes), h (hours), d (days) or w (weeks), such as 36h, 30d or 2w
-                      rule: self.matches('^[1-9][0-9]{0,3}[mhdw]$')
+                    - message: keep must be a number from 1 to 9999 with the unit min (minutes), h (hours), d (days) or w (weeks), such as 36h, 30d or 2w
+                      rule: self.matches('^[1-9][0-9]{0,3}(min|[mhdw])$')
+                    - message: keep has the ambiguous unit m; write min for minutes, such as 3min, or days for months, such as 90d
+                      optionalOldSelf: true
+                      rule: '!self.endsWith(''m'') || oldSelf == optional.of(self)'
                   restoreIfEmpty:
                     description: |-
                       If true, a store without volumes first restores latest from this archive. It starts empty only if the archive is

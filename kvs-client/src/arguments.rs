@@ -11,6 +11,7 @@ mod data;
 mod expiry;
 mod help;
 mod history;
+mod keep;
 mod kubectl;
 mod parser;
 mod prompt_line;
@@ -60,7 +61,8 @@ pub(crate) struct CommandLine<C: Subcommand> {
 impl Arguments {
     /// Parses the command line. Returns `None` after printing the help or the version.
     pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Self>, Error> {
-        let arguments: Vec<OsString> = arguments.into_iter().collect();
+        let mut arguments: Vec<OsString> = arguments.into_iter().collect();
+        keep::spell_out_operator_minutes(&mut arguments);
         let mut parsed = Self::parse_either(&arguments)?;
         if let Some(Self { connection, .. }) = &mut parsed {
             connection.has_db_flag =

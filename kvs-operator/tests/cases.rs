@@ -120,6 +120,17 @@ fn store_update_cases_are_accepted_or_rejected_as_expected() {
     run("update.yaml", 29, "KvsStore", judge!(KvsStore));
 }
 
+/// The API server can't create such a store, so update.yaml has no case for it.
+#[test]
+fn a_stored_keep_with_the_unit_m_stays_valid_until_it_changes() {
+    let schema = schema_of("KvsStore")["properties"]["archive"]["properties"]["keep"].to_string();
+    // With `optionalOldSelf`, the API server passes the old value as an optional, but kube's validator passes it as it is.
+    let schema = serde_json::from_str(&schema.replace("optional.of(self)", "self")).unwrap();
+    let rules = compile_schema(&schema);
+    let is_valid = |keep: &str| validate_compiled(&rules, &keep.into(), Some(&"3m".into())).is_ok();
+    assert_eq!(["3m", "3min", "90d", "4m"].map(is_valid), [true, true, true, false]);
+}
+
 #[test]
 fn backup_and_schedule_cases_are_accepted_or_rejected_as_expected() {
     run("backup-create.yaml", 13, "KvsBackup", judge!(KvsBackup));

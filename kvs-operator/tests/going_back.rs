@@ -178,7 +178,7 @@ async fn the_probe_the_tolerations_and_the_strategy_arrive_with_the_next_change(
 }
 
 #[tokio::test]
-async fn weeks_reach_the_archiver_as_days_and_a_keep_below_one_hour_warns() {
+async fn weeks_reach_the_archiver_as_days_and_a_short_keep_with_the_unit_m_warns() {
     let world = World::new(&format!("{{{ARCHIVE}}}"));
     for (keep, flag, warning) in [
         ("2w", "--keep=14d", "No warnings"),
@@ -186,13 +186,27 @@ async fn weeks_reach_the_archiver_as_days_and_a_keep_below_one_hour_warns() {
         (
             "3m",
             "--keep=3m",
-            "spec.archive.keep 3m means 3 minutes, so all older history is deleted; for 3 months, write 90d",
+            "spec.archive.keep 3m means 3 minutes, so all older history is deleted; for 3 months, write 90d, and otherwise 3min",
         ),
+        ("3min", "--keep=3m", "No warnings"),
     ] {
         world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!(keep));
         assert!(world.archiver_template().await.to_string().contains(flag), "{keep}");
         assert_eq!(world.reconcile("ConfigurationWarning").await["message"], warning);
     }
+}
+
+/// kvs-client recognizes this command line.
+#[tokio::test]
+async fn the_archiver_keeps_its_command_with_the_unit_m_also_when_the_unit_is_spelled_out() {
+    let world = World::new(&format!("{{{ARCHIVE}}}"));
+    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("3m"));
+    let stored = world.archiver_template().await;
+    let flags = ["--keep=3m", "--addr=orders.shop.svc:4000", "--timeout=60", "--output=json"];
+    assert_eq!(stored["spec"]["containers"][0]["command"].as_array().unwrap()[3..], flags);
+
+    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("3min"));
+    assert_eq!(world.archiver_template().await, stored);
 }
 
 #[test]
@@ -201,7 +215,7 @@ fn the_refusal_of_a_keep_shows_examples() {
         store_with(&format!("{{archive: {{keep: '{keep}', target: {{persistentVolumeClaim: {{claimName: a}}}}}}}}"))
             .validate_cel()
     };
-    for keep in ["1m", "36h", "9999d", "2w"] {
+    for keep in ["1min", "36h", "9999d", "2w"] {
         assert!(check(keep).is_ok(), "{keep}");
     }
     for keep in ["30", "0d", "1y", "3 months", "10000d"] {

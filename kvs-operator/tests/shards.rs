@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::ByteString;
+use kvs_operator::crd::KvsStore;
 use kvs_operator::runtime::reconciler::Reconcile as _;
 use kvs_operator::store::StoreReconciler;
 use kvs_operator::store::validate::validate;
@@ -119,4 +120,15 @@ fn shards_are_refused_with_an_old_image_and_are_kept_while_others_run() {
     let mut store = store_with("{}");
     store.status = serde_json::from_value(json!({"shards": {"count": 1, "active": 2}})).unwrap();
     assert_eq!(fields(store), ["spec.shards"]);
+}
+
+#[tokio::test]
+async fn a_stored_keep_with_the_unit_m_allows_new_shards() {
+    let orders = Orders::new("{shards: 1, archive: {keep: 3m, target: {persistentVolumeClaim: {claimName: archive}}}}");
+    orders.reconcile(1).await;
+    let created = orders.reconcile(2).await;
+    let shard = orders.server.get(&STORE.replace("orders", &created[0])).unwrap();
+    let shard: KvsStore = serde_json::from_value(shard).unwrap();
+    assert!(shard.spec.archive.is_some());
+    shard.validate_cel().unwrap();
 }

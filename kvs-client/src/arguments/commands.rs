@@ -17,6 +17,7 @@ use kvs_protocol::shards::MAX_SHARDS;
 use super::data::DataCommand;
 use super::expiry::duration;
 use super::history::LocalHistoryFlags;
+use super::keep;
 use super::kubectl::{KubectlCommand, namespace_flag};
 use super::restore::LocalRestoreFlags;
 use super::transfer::{ExportFlags, ImportFlags};
@@ -165,8 +166,8 @@ pub(crate) struct ArchiveFlags {
     /// store's backups too
     #[arg(value_name = "DIR")]
     pub(crate) target: PathBuf,
-    /// How far back a restore must be possible
-    #[arg(long, value_name = "TIME", default_value = "7d", env = "KVS_ARCHIVE_KEEP", value_parser = duration)]
+    /// How far back a restore must be possible, such as 90min, 36h, 30d or 2w
+    #[arg(long, value_name = "TIME", default_value = "7d", env = "KVS_ARCHIVE_KEEP", value_parser = keep::parse)]
     pub(crate) keep: Duration,
     /// The time between two uploads. The writes of this time can be lost with all members
     #[arg(long, value_name = "TIME", default_value = "5s", env = "KVS_ARCHIVE_INTERVAL", value_parser = duration)]

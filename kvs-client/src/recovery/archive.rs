@@ -64,9 +64,6 @@ pub(crate) async fn run(session: Result<Router, Error>, flags: &ArchiveFlags) ->
 async fn archive(session: &Session, flags: &ArchiveFlags) -> Result<(), Error> {
     let target = Location::parse(&flags.target)?;
     print_info(&format!("archiving {} into {target}", session.target_name()));
-    if let Some(warning) = retention::warning(flags.keep) {
-        print_info(&warning);
-    }
 
     let state = Arc::new(State::new(target, flags.keep, flags.interval));
     in_thread({

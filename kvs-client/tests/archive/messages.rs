@@ -5,21 +5,25 @@ use std::fs;
 use serde_json::Value;
 
 use super::{Scene, progress, spawn};
-use crate::support::{Server, until_slowly};
+use crate::support::{Server, run, until_slowly};
 
 #[test]
-fn a_keep_below_one_hour_warns_with_its_unit() {
+fn a_keep_with_the_unit_m_is_refused_unless_the_operator_passes_it() {
     let scene = Scene::new(None);
-    // The archiver exits, because this server has no Raft log.
+    // An archiver that starts exits at once, because this server has no Raft log.
     let server = Server::start(&scene.path("data"));
-    let warning = |keep: &str| {
-        let errors = scene.run(&format!("kvs-client --addr {} archive TARGET --keep {keep}", server.addr)).errors;
-        assert!(errors.contains("archiving"), "{errors}");
-        errors.split_once("warning: --keep means ").map(|(_, rest)| rest.split(',').next().unwrap().to_owned())
-    };
-    assert_eq!(warning("3m").unwrap(), "3 minutes");
-    assert_eq!(warning("90s").unwrap(), "90 seconds");
-    assert_eq!([warning("1h"), warning("2w")], [None, None]);
+    let command = |flags: &str| scene.command(&format!("kvs-client archive TARGET {flags} --addr={}", server.addr));
+    run(&mut command("--keep 3m")).assert_fails_naming(2, &["3min for minutes", "90d for months"]);
+    run(&mut command("--keep=12m")).assert_fails_naming(2, &["12min for minutes", "360d for months"]);
+    run(&mut command("--keep 1w2m")).assert_fails_naming(2, &["ambiguous"]);
+    run(command("--interval 1m").env("KVS_ARCHIVE_KEEP", "3m")).assert_fails_naming(2, &["KVS_ARCHIVE_KEEP", "90d"]);
+
+    let mut of_operator = command("--keep=3m");
+    of_operator.args(["--timeout=60", "--output=json"]);
+    for mut accepted in [of_operator, command("--keep 3min"), command("--keep 500ms"), command("--keep 2w")] {
+        let errors = run(&mut accepted).errors;
+        assert!(errors.contains("archiving") && !errors.contains("warning"), "{accepted:?}: {errors}");
+    }
 }
 
 #[test]

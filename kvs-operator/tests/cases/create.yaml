@@ -35,6 +35,10 @@
 - title: three replicas without an fsync of each write
   spec: {replicas: 3, engineConfig: {syncPolicy: {mode: os}}}
   reject: replicas may be above 1 only when engineConfig.syncPolicy.mode is always
+- {title: a keep in minutes, spec: {archive: {keep: 3min, target: {persistentVolumeClaim: {claimName: archive}}}}, accept: true}
+- title: a keep with the unit m
+  spec: {archive: {keep: 3m, target: {persistentVolumeClaim: {claimName: archive}}}}
+  reject: keep has the ambiguous unit m; write min for minutes, such as 3min, or days for months, such as 90d
 - {title: a hibernated store, spec: {desiredState: Hibernated}, accept: true}
 - {title: a paused store, spec: {reconcilePolicy: Paused}, accept: true}
 - {title: a state that does not exist, spec: {desiredState: Stopped}, reject: desiredState, by: schema}

@@ -1,6 +1,10 @@
 # The API server's validation of a changed KvsStore. The format is that of create.yaml; `before` is the existing spec.
 - {title: nothing changes, before: {}, spec: {}, accept: true}
 - {title: a default is set explicitly, before: {}, spec: {engine: kvs, replicas: 1}, accept: true}
+- title: a keep gets the unit m
+  before: {archive: {keep: 7d, target: {persistentVolumeClaim: {claimName: archive}}}}
+  spec: {archive: {keep: 3m, target: {persistentVolumeClaim: {claimName: archive}}}}
+  reject: keep has the ambiguous unit m
 - title: another engine
   before: {engine: kvs}
   spec: {engine: sled}

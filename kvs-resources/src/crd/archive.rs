@@ -20,12 +20,16 @@ pub struct Archive {
     /// because the archiver keeps it mounted.
     pub target: BackupTarget,
 
-    /// How far back a restore must be possible, in minutes (m), hours (h), days (d) or weeks (w), such as 36h. Defaults
-    /// to 7d.
+    /// How far back a restore must be possible, in minutes (min), hours (h), days (d) or weeks (w), such as 36h.
+    /// Defaults to 7d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
-    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}[mhdw]$')").message(
-        "keep must be a number from 1 to 9999 with the unit m (minutes), h (hours), d (days) or w (weeks), such as 36h, 30d or 2w"
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}(min|[mhdw])$')").message(
+        "keep must be a number from 1 to 9999 with the unit min (minutes), h (hours), d (days) or w (weeks), such as 36h, 30d or 2w"
+    ))]
+    // Other operators read `m` as months. A stored value stays valid, and means minutes.
+    #[x_kube(validation = Rule::new("!self.endsWith('m') || oldSelf == optional.of(self)").optional_old_self(true).message(
+        "keep has the ambiguous unit m; write min for minutes, such as 3min, or days for months, such as 90d"
     ))]
     pub keep: Option<String>,
 
@@ -40,33 +44,42 @@ impl Archive {
     #[doc(hidden)]
     #[must_use]
     pub fn keep_duration(&self) -> Duration {
-        let units = [('m', 1), ('h', 60), ('d', DAY_MINUTES), ('w', 7 * DAY_MINUTES)];
+        let units = [("min", 1), ("m", 1), ("h", 60), ("d", DAY_MINUTES), ("w", 7 * DAY_MINUTES)];
         let minutes = units.into_iter().find_map(|(unit, length)| Some(self.keep_in(unit)? * length));
         Duration::from_mins(minutes.unwrap_or(DEFAULT_KEEP_MINUTES))
     }
 
-    /// The value of `keep` for the archiver. Weeks become days, which every image accepts.
-    #[doc(hidden)]
+    /// The value of `keep` for the archiver. Weeks become days, which every image accepts. `min` becomes `m`, so that
+    /// the archiver does not restart when a user spells out that unit.
     #[must_use]
-    pub fn keep_without_weeks(&self) -> Option<String> {
-        self.keep_in('w').map(|weeks| format!("{}d", 7 * weeks)).or_else(|| self.keep.clone())
+    pub fn keep_for_archiver(&self) -> Option<String> {
+        let days = self.keep_in("w").map(|weeks| format!("{}d", 7 * weeks));
+        let minutes = self.keep_in("min").map(|minutes| format!("{minutes}m"));
+        days.or(minutes).or_else(|| self.keep.clone())
     }
 
-    /// Warns if `keep` is below one hour, because other operators read `m` as months.
+    /// The archive in the spec of a shard. It lacks a `keep` with the unit `m`, which a new KvsStore can't have. Only the
+    /// store that owns the shards runs an archiver.
+    #[must_use]
+    pub fn for_shard(&self) -> Self {
+        Self { keep: self.keep.clone().filter(|keep| !keep.ends_with('m')), ..self.clone() }
+    }
+
+    /// Warns if a stored `keep` has the unit `m` and is below one hour, because other operators read `m` as months.
     #[doc(hidden)]
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        let count = self.keep_in('m').filter(|minutes| *minutes < 60)?;
+        let count = self.keep_in("m").filter(|minutes| *minutes < 60)?;
         let plural = if count == 1 { "" } else { "s" };
         Some(format!(
             "spec.archive.keep {count}m means {count} minute{plural}, so all older history is deleted; for {count} \
-             month{plural}, write {}d",
+             month{plural}, write {}d, and otherwise {count}min",
             30 * count
         ))
     }
 
     /// The number in `keep`, if it has this unit.
-    fn keep_in(&self, unit: char) -> Option<u64> {
+    fn keep_in(&self, unit: &str) -> Option<u64> {
         self.keep.as_ref()?.strip_suffix(unit)?.parse::<u16>().ok().map(u64::from)
     }
 }

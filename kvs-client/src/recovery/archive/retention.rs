@@ -11,7 +11,6 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use kvs_objects::Location;
-use kvs_objects::archive::changes::counted;
 use kvs_objects::archive::{Catalogue, Directory, Timeline, time};
 use kvs_protocol::shards::Slots;
 
@@ -27,23 +26,6 @@ const MAX_INTERVAL: Duration = Duration::from_hours(1);
 /// that all listings take about as many requests an hour.
 const LENGTH_PER_INTERVAL: u64 = 7 * 24;
 const TASK: &str = "listing";
-/// A shorter `--keep` is probably a mistake, because other tools read `m` as months.
-const MIN_USUAL_KEEP: Duration = Duration::from_hours(1);
-
-/// Spells out the unit of a very short `--keep`.
-pub(super) fn warning(keep: Duration) -> Option<String> {
-    if keep >= MIN_USUAL_KEEP {
-        return None;
-    }
-    let length = match keep.as_secs() {
-        0 => counted(keep.subsec_millis().into(), "millisecond"),
-        seconds if seconds % 60 == 0 => counted(seconds / 60, "minute"),
-        seconds => counted(seconds, "second"),
-    };
-    Some(format!(
-        "warning: --keep means {length}, so all older history is deleted; for a longer time, give days or weeks, such as 90d"
-    ))
-}
 
 /// Runs until the program ends.
 pub(super) async fn run(state: &State) {

@@ -160,7 +160,8 @@ fn template(store: &ValidStore, archive: &Archive, observed: &Observed, has_key_
     let client = ClientPod { store, target, trusted: if lacks_ca { CERTIFICATE_KEY } else { CA_KEY } };
     let directory = format!("{}/{}", target.root(), target.directory(&store.name));
     let words = [CLIENT_BINARY.to_owned(), "archive".to_owned(), directory].into_iter();
-    let keep = archive.keep_without_weeks().map(|keep| format!("--keep={keep}"));
+    // kvs-client accepts the unit `m` only before these flags, in this order.
+    let keep = archive.keep_for_archiver().map(|keep| format!("--keep={keep}"));
     let command = words.chain(keep).chain(client.flags()).collect();
     let own = (ARCHIVER.to_owned(), store.name.clone());
     let mut template = client.pod(ARCHIVER_CONTAINER, command, Size::Burstable).with_labels([own].into()).build();

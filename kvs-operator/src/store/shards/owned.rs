@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::plan::Plan;
 use crate::crd::{
-    Auth, BackupDirectory, Bootstrap, ConditionType, DesiredState, KvsStore, KvsStoreSpec, KvsStoreStatus,
+    Archive, Auth, BackupDirectory, Bootstrap, ConditionType, DesiredState, KvsStore, KvsStoreSpec, KvsStoreStatus,
     ObjectStorage, Restored, RolloutMode, ShardOf, Storage, Tls, UpdateStrategy,
 };
 use crate::names;
@@ -184,6 +184,7 @@ impl Owner<'_> {
             shards: None,
             shard_of: Some(ShardOf { name: valid.name.clone(), number, secret_name: (*secret).to_owned() }),
             bootstrap,
+            archive: store.spec.archive.as_ref().map(Archive::for_shard),
             storage: Storage { size: size.to_owned(), ..store.spec.storage.clone() },
             auth: store.spec.auth.as_ref().map(auth),
             tls: store.spec.tls.as_ref().map(|tls| Tls { secret_name, issuer_ref: None, ..*tls }),
