@@ -15,7 +15,7 @@ use crate::cluster::ClusterError;
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0  success (including a get of a missing key)
-  1  key not found (but 0 for get), a condition or check does not hold, or no key was restored
+  1  key not found (but 0 for get), a condition or check does not hold, or a restore is incomplete
   2  wrong arguments
   3  cannot connect, or the connection broke
   4  not allowed: token, role or certificate

@@ -22,9 +22,12 @@ pub(crate) struct KeyFlags {
     /// Restore only those of the keys that changed between --until and this time, as during a bad deploy
     #[arg(long, value_name = "TIME", env = "KVS_RESTORE_CHANGED_UNTIL", value_parser = time::parse, requires = "until")]
     pub(crate) changed_until: Option<u64>,
-    /// With --changed-until and --replace, leave alone and list the keys that were written after that time
+    /// Exit with 0 although --changed-until and --replace leave alone the keys that were written after that time
     #[arg(long, env = "KVS_RESTORE_KEEP_LATER_WRITES", value_parser = BoolishValueParser::new())]
     pub(crate) keep_later_writes: bool,
+    /// With --changed-until and --replace, also replace the keys that were written after that time
+    #[arg(long, env = "KVS_RESTORE_UNDO_LATER_WRITES", value_parser = BoolishValueParser::new())]
+    undo_later_writes: bool,
     /// Put this prefix before each restored key, so that it lies beside the present one
     #[arg(long = "as", value_name = "PREFIX", env = "KVS_RESTORE_AS", value_parser = prefix())]
     pub(crate) new_prefix: Option<OsString>,
@@ -47,15 +50,22 @@ impl KeyFlags {
             || self.replace
             || self.changed_until.is_some()
             || self.keep_later_writes
+            || self.undo_later_writes
+    }
+
+    /// Whether the old keys replace the present keys of the same names.
+    pub(crate) const fn overwrites(&self) -> bool {
+        self.replace && self.new_prefix.is_none()
+    }
+
+    /// Whether the keys that were written after `--changed-until` are left alone.
+    pub(crate) const fn spares_later_writes(&self) -> bool {
+        self.overwrites() && self.changed_until.is_some() && !self.undo_later_writes
     }
 
     /// The keys to restore. Only the flag `--db` selects a whole database; `KVS_DB` and a URL don't.
     pub(crate) fn selection(&self, database: u8, has_db_flag: bool) -> Result<Selection, Error> {
-        if self.keep_later_writes && (self.changed_until.is_none() || !self.replace || self.new_prefix.is_some()) {
-            return Err(Error::Usage(
-                "--keep-later-writes needs --changed-until and --replace, and doesn't go with --as".into(),
-            ));
-        }
+        self.check_later_writes_flags()?;
 
         let pattern = |is_prefix| move |word: &OsString| Pattern { start: word.as_encoded_bytes().into(), is_prefix };
         let mut patterns =
@@ -65,6 +75,21 @@ impl KeyFlags {
         }
         patterns.extend(patterns.is_empty().then_some(Pattern { start: Vec::new(), is_prefix: true }));
         Ok(Selection { database, patterns })
+    }
+
+    fn check_later_writes_flags(&self) -> Result<(), Error> {
+        let flag = match (self.keep_later_writes, self.undo_later_writes) {
+            (false, false) => return Ok(()),
+            (true, false) => "--keep-later-writes",
+            (false, true) => "--undo-later-writes",
+            (true, true) => {
+                return Err(Error::Usage("give --keep-later-writes or --undo-later-writes, not both".into()));
+            }
+        };
+        if self.overwrites() && self.changed_until.is_some() {
+            return Ok(());
+        }
+        Err(Error::Usage(format!("{flag} needs --changed-until and --replace, and doesn't go with --as")))
     }
 }
 

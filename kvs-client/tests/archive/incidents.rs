@@ -15,7 +15,7 @@ fn set_all(server: &Server, prefix: &str, numbers: std::ops::Range<u32>, value: 
 }
 
 #[test]
-fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes_of_other_keys() {
+fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes() {
     let scene = Scene::new(None);
     let server = scene.member("data");
     set_all(&server, "cart:", 0..200, "old");
@@ -37,13 +37,29 @@ fn the_command_of_the_history_undoes_a_deploy_and_keeps_the_later_writes_of_othe
 
     let history = scene.run(&format!("kvs-client history --from TARGET --prefix cart: --since {before}")).errors;
     let (_, command) = history.lines().find_map(|line| line.split_once("14 written: ")).expect(&history);
-    let done = scene.succeed(&format!("{} --addr {} --yes", command.replace('\'', ""), server.addr));
-    for words in ["14 selected keys changed", "1 of them are new", "undoes 2 writes of 2 keys", "restored 13 keys"] {
+    let line = format!("{} --addr {} --yes", command.replace('\'', ""), server.addr);
+    let count_values =
+        || ["old", "good", "damaged"].map(|value| server.print("scan cart: --values").matches(value).count());
+    let kept = scene.run(&line);
+    for words in [
+        "14 selected keys changed",
+        "1 of them are new",
+        "keeps 2 writes of 2 keys",
+        "left alone: cart:187\n",
+        "left alone: cart:188\n",
+        "restored 11 keys",
+    ] {
+        assert!(kept.text().contains(words), "{kept:?}");
+    }
+    assert!(kept.code == Some(1) && kept.errors.contains("--undo-later-writes"), "{kept:?}");
+    assert_eq!(count_values(), [151, 49, 1]);
+
+    // The first restore has written 11 of these keys.
+    let done = scene.succeed(&format!("{line} --undo-later-writes"));
+    for words in ["undoes 13 writes of 13 keys", "  cart:187 (1 write)\n", "restored 13 keys"] {
         assert!(done.contains(words), "{done}");
     }
-    assert!(done.contains("  cart:187 (1 write)\n") && done.contains("  cart:188 (1 write)\n"), "{done}");
-    let values = server.print("scan cart: --values");
-    assert_eq!(["old", "good", "damaged"].map(|value| values.matches(value).count()), [153, 47, 1]);
+    assert_eq!(count_values(), [153, 47, 1]);
 }
 
 #[test]

@@ -102,15 +102,14 @@ fn keys_that_were_written_later_or_during_the_restore_are_left_alone_and_listed(
     };
     write(&mut client, "later");
 
-    let line = format!("{} --keep-later-writes", restore_line(&server, &before, &after));
-    let mut terminal = Terminal::start(&mut scene.command(&line));
+    let mut terminal = Terminal::start(&mut scene.command(&restore_line(&server, &before, &after)));
     terminal.wait_for("Restore these keys?", 1);
     write(&mut client, "during");
     std::thread::sleep(IDLE_PAUSE);
     run_all(&mut client, &[&poll("cart:never:stream")]);
     terminal.press("y\n");
     terminal.wait_for("restored 6 keys; left alone 12 keys with later writes", 1);
-    assert!(terminal.wait().success());
+    assert_eq!(terminal.wait().code(), Some(1));
 
     let seen = terminal.seen();
     assert!(
@@ -178,13 +177,20 @@ fn later_writes_are_kept_only_with_the_current_archive_of_the_store() {
     server.succeed("set cart:1 good");
     scene.wait_until_archived();
 
-    let line = format!("{} --keep-later-writes --yes", restore_line(&server, &before, &after));
+    let line = format!("{} --yes", restore_line(&server, &before, &after));
     let refusal = |line: &str| scene.run(line).errors;
     assert!(refusal(&line.replace("TARGET", "outdated")).contains("the archive lacks the last writes"));
-    assert!(refusal(&line.replace(" --replace", "")).contains("needs --changed-until and --replace"));
+    for flag in ["--keep-later-writes", "--undo-later-writes"] {
+        assert!(refusal(&line.replace("--replace", flag)).contains("needs --changed-until and --replace"));
+    }
+    assert!(refusal(&format!("{line} --keep-later-writes --undo-later-writes")).contains("not both"));
     assert!(refusal(&line.replace(&after, "2100-01-01T00:00:00Z")).contains("is in the future"));
     let other = scene.member("other");
     let of_other = line.replace(&server.addr.to_string(), &other.addr.to_string());
     assert!(refusal(&of_other).contains("needs the archive that this store writes"));
+    assert!(refusal(&line).contains("nothing was restored; left alone 1 key with later writes; --undo-later-writes"));
     assert_eq!(server.print("get cart:1"), "good\n");
+
+    scene.succeed(&format!("{of_other} --undo-later-writes"));
+    assert_eq!(other.print("get cart:1"), "old\n");
 }

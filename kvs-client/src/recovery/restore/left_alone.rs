@@ -1,4 +1,4 @@
-//! Defines `LeftAlone`, the list of the keys that `--keep-later-writes` does not restore.
+//! Defines `LeftAlone`, the list of the keys that a restore spares for their later writes.
 //!
 //! Invariant: the names come from the old keys on this machine, and go only to standard output.
 

@@ -1,7 +1,8 @@
 //! `KeyRestore`: shows the plan of a restore of some keys, asks, and imports them into the running store.
 //!
 //! Invariants: the store is not changed until all old keys were read and the user has agreed. Success means that each
-//! key or prefix has matched an old key, and that at least one key was stored.
+//! key or prefix has matched an old key, that at least one key was stored, and that no key was left alone without
+//! `--keep-later-writes`.
 
 use std::time::Duration;
 
@@ -45,9 +46,9 @@ pub(crate) struct Undone {
     pub(super) lines: Vec<String>,
     /// `None` if they were not counted.
     pub(super) writes: Option<u64>,
-    /// With `--keep-later-writes`, the keys that the archive shows to have later writes.
+    /// If later writes are spared, the keys that the archive shows to have later writes.
     pub(super) left_alone: LeftAlone,
-    /// With `--keep-later-writes`, the versions that the keys had before the archive was read.
+    /// If later writes are spared, the versions that the keys had before the archive was read.
     pub(super) versions: Option<Versions>,
 }
 
@@ -110,7 +111,7 @@ impl KeyRestore<'_> {
         if let Some(writes) = writes {
             object["undoneWrites"] = writes.into();
         }
-        if self.flags.keep_later_writes {
+        if self.flags.spares_later_writes() {
             object["leftAlone"] = left_alone.to_json();
         }
         if survey.keys > 0 && !self.is_confirmed && !self.output.confirms("Restore these keys?", &object)? {
@@ -122,7 +123,7 @@ impl KeyRestore<'_> {
         let result = old.import(&mut self.session, prefix, self.flags.replace, versions, &mut imported).await;
         let Imported { restored, kept, changed_keys } = imported;
 
-        if self.flags.keep_later_writes {
+        if self.flags.spares_later_writes() {
             left_alone.0.extend(changed_keys);
             left_alone.print(self.output)?;
             object["leftAlone"] = left_alone.to_json();
@@ -139,6 +140,9 @@ impl KeyRestore<'_> {
             ));
         }
         result?;
+        if restored == 0 && left_alone.len() > 0 {
+            return Err(Error::Condition(format!("nothing was restored{notes}; --undo-later-writes replaces them")));
+        }
         if restored == 0 {
             return Err(Error::Condition(format!("nothing was restored{notes}")));
         }
@@ -147,7 +151,20 @@ impl KeyRestore<'_> {
         let _ = announce_restore(&mut self.session, restored).await;
         (object["restored"], object["kept"], object["undo"], object["done"]) =
             (json!(restored), json!(kept), json!(undo), json!(true));
-        self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)
+        self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)?;
+        self.check_none_is_left_alone(&left_alone)
+    }
+
+    /// A key with later writes may still have the damage, so the restore is incomplete unless the user accepts that.
+    fn check_none_is_left_alone(&self, left_alone: &LeftAlone) -> Result<(), Error> {
+        if left_alone.len() == 0 || self.flags.keep_later_writes {
+            return Ok(());
+        }
+        Err(Error::Condition(format!(
+            "left alone {} with later writes, which may still be damaged; check the listed keys. --undo-later-writes \
+             replaces them too, and --keep-later-writes accepts this result",
+            counted(left_alone.len(), "key")
+        )))
     }
 
     /// The end of the last line.

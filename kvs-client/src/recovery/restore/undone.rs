@@ -3,8 +3,8 @@
 //! Invariants:
 //! * `--changed-until` fails unless the archive has all changes between its two times. A count that is impossible or
 //!   incomplete says so, and never prevents a restore.
-//! * `--keep-later-writes` reads the versions of the keys first, and fails unless the archive has all changes up to then.
-//!   So each later write shows in the archive, or in a version.
+//! * A restore that spares later writes reads the versions of the keys first, and fails unless the archive has all
+//!   changes up to then. So each later write shows in the archive, or in a version.
 
 use std::time::Duration;
 
@@ -29,10 +29,12 @@ use crate::transfer::import::OldKeys;
 
 /// The plan names this many of the keys that lose later writes.
 const MAX_NAMED_KEYS: usize = 20;
-/// How long `--keep-later-writes` waits for the archive. That of idle shards advances only once a minute.
+/// How long a restore that spares later writes waits for the archive. That of idle shards advances once a minute.
 const LATER_WRITES_WAIT: Duration = Duration::from_millis(MAX_LAG_MS);
 /// How far the clock of the store may be ahead of this machine's.
 const CLOCK_MARGIN_MS: u64 = 60_000;
+/// The last advice if the later writes can't be found.
+const OR_UNDO: &str = "or add --undo-later-writes to overwrite them";
 
 impl KeyRestore<'_> {
     /// Refuses two times in the wrong order, and a second time that would keep no write, before the slow part begins.
@@ -43,7 +45,7 @@ impl KeyRestore<'_> {
         }
 
         let is_future = |end: &u64| *end > time::now() + CLOCK_MARGIN_MS;
-        if let Some(end) = self.flags.changed_until.filter(is_future).filter(|_| self.flags.keep_later_writes) {
+        if let Some(end) = self.flags.changed_until.filter(is_future).filter(|_| self.flags.spares_later_writes()) {
             return Err(Error::Usage(format!(
                 "--changed-until is in the future, at {}, so no write would be kept; check its time zone",
                 Zone::local().exact(end)
@@ -52,9 +54,9 @@ impl KeyRestore<'_> {
         Ok(())
     }
 
-    /// Refuses `--keep-later-writes` if the archive or the store can't show these writes, before the slow part begins.
+    /// Refuses to spare later writes if the archive or the store can't show them, before the slow part begins.
     pub(crate) async fn check_later_writes_are_known(&self, is_own_archive: bool) -> Result<(), Error> {
-        if !self.flags.keep_later_writes {
+        if !self.flags.spares_later_writes() {
             return Ok(());
         }
         let cause = if !is_own_archive {
@@ -64,11 +66,11 @@ impl KeyRestore<'_> {
         } else {
             return Ok(());
         };
-        Err(Error::Data(format!("nothing was restored: --keep-later-writes {cause}")))
+        Err(Error::Data(format!("nothing was restored: keeping the later writes {cause}, {OR_UNDO}")))
     }
 
     /// Counts the later writes of the `old` keys, and drops the keys that `--changed-until` does not select or that
-    /// `--keep-later-writes` leaves alone. `history` runs `kvs-server history` with some flags, and can return `max_keys` keys.
+    /// are left alone. `history` runs `kvs-server history` with some flags, and can return `max_keys` keys.
     pub(crate) async fn find_undone(
         &mut self,
         old: &mut OldKeys,
@@ -77,12 +79,12 @@ impl KeyRestore<'_> {
         history: impl AsyncFnOnce(Vec<String>) -> Result<String, Error>,
     ) -> Result<Undone, Error> {
         let changed_until_ms = self.flags.changed_until;
-        if !self.overwrites() && changed_until_ms.is_none() {
+        if !self.flags.overwrites() && changed_until_ms.is_none() {
             return Ok(Undone::default());
         }
         let Some(point) = point else { return Ok(not_counted("a backup has no record of them")) };
 
-        let versions = match self.flags.keep_later_writes {
+        let versions = match self.flags.spares_later_writes() {
             true => Some(old.present_versions(&self.session, self.selection.database).await?),
             false => None,
         };
@@ -98,21 +100,17 @@ impl KeyRestore<'_> {
 
         later.incomplete_from_ms = later.incomplete_from_ms.or(later.end_ms.filter(|_| archived_ms.is_none()));
         changed_until_ms.map_or(Ok(()), |end_ms| check_selection(&later, end_ms, max_keys))?;
-        if self.flags.keep_later_writes {
+        if self.flags.spares_later_writes() {
             check_complete(&later, archived_ms, max_keys)?;
         }
         Ok(Undone { versions, ..self.select_and_count(old, later)? })
-    }
-
-    fn overwrites(&self) -> bool {
-        self.flags.replace && self.flags.new_prefix.is_none()
     }
 
     /// Waits until the archive has all writes so far. If it has, returns a time that it reaches.
     async fn wait_for_last_writes(&mut self) -> Option<u64> {
         // The clock of this machine may be behind that of the store.
         let asked_ms = StoreEndpoint::new(&self.session).time_ms().await.ok().flatten().unwrap_or_else(time::now);
-        let mut retry = Retry::new(if self.flags.keep_later_writes { LATER_WRITES_WAIT } else { CHANGES_WAIT });
+        let mut retry = Retry::new(if self.flags.spares_later_writes() { LATER_WRITES_WAIT } else { CHANGES_WAIT });
         let has_shards = !matches!(shards::status(&mut self.session).await, Ok(None));
 
         while let Some(archive) = self.archive().await.filter(|archive| archive.fault(asked_ms).is_none()) {
@@ -142,7 +140,7 @@ impl KeyRestore<'_> {
                 if named.len() < MAX_NAMED_KEYS {
                     named.push(format!("  {} ({})", excerpt(key), counted(own, "write")));
                 }
-                if self.flags.keep_later_writes {
+                if self.flags.spares_later_writes() {
                     left_alone.0.push(key.to_vec());
                     return false;
                 }
@@ -161,7 +159,7 @@ impl KeyRestore<'_> {
             }
             lines.push(format!("only: {line}"));
         }
-        if !self.overwrites() {
+        if !self.flags.overwrites() {
             return Ok(Undone { lines, ..Undone::default() });
         }
         let is_exact = later.incomplete_from_ms.is_none() && !later.has_too_many_keys;
@@ -172,12 +170,9 @@ impl KeyRestore<'_> {
             counted(keys, "key")
         );
         lines.push(match end_ms {
-            Some(_) if self.flags.keep_later_writes => {
+            Some(_) if self.flags.spares_later_writes() => {
                 format!("later writes: keeps {count} after --changed-until, and each key that changes from now on")
             }
-            Some(_) if keys > 0 => format!(
-                "later writes: also undoes {count} after --changed-until; --keep-later-writes leaves these keys alone"
-            ),
             Some(_) => format!("later writes: also undoes {count} after --changed-until"),
             None if keys > 1 => format!(
                 "later writes: undoes {count}; --changed-until TIME spares the keys that changed only after that time"
@@ -192,7 +187,7 @@ impl KeyRestore<'_> {
                 "note: writes of one key that were committed together, as in a pipeline, count as one".to_owned(),
             );
         }
-        let undone_writes = if self.flags.keep_later_writes { 0 } else { writes };
+        let undone_writes = if self.flags.spares_later_writes() { 0 } else { writes };
         Ok(Undone { lines, writes: Some(undone_writes), left_alone, versions: None })
     }
 }
@@ -254,5 +249,5 @@ fn check_complete(later: &LaterWrites, archived_ms: Option<u64>, max_keys: usize
         ),
         None => return Ok(()),
     };
-    Err(Error::Data(format!("nothing was restored: --keep-later-writes can't find all later writes: {cause}")))
+    Err(Error::Data(format!("nothing was restored: cannot find all later writes: {cause}; {OR_UNDO}")))
 }

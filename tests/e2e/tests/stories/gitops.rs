@@ -103,10 +103,10 @@ async fn undo_a_deploy(store: &Store, user: &User) -> TestResult {
     let after = set_both("bad").await?;
     store.set("cart/2", "good").await?;
 
-    let flags =
-        format!("--prefix cart/ --until {before:.3} --changed-until {after:.3} --replace --keep-later-writes --yes");
-    let printed = user.run(&format!("restore orders {flags}")).await?;
-    assert!(printed.contains("left alone: cart/2"), "{printed}");
+    let flags = format!("--prefix cart/ --until {before:.3} --changed-until {after:.3} --replace --yes");
+    let ended = user.command(&format!("restore orders {flags}")).fail().await?;
+    assert!(ended.stdout.contains("left alone: cart/2"), "{}{}", ended.stdout, ended.stderr);
+    assert_eq!(ended.status.code(), Some(1), "{}", ended.stderr);
     assert_eq!([store.get("cart/1").await?, store.get("cart/2").await?], ["old", "good"]);
     Ok(())
 }
