@@ -12,3 +12,4 @@ pub(crate) mod program;
 pub(crate) mod round;
 pub mod stamps;
 pub(crate) mod step;
+pub(crate) mod write_counts;

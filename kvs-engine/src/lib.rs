@@ -97,6 +97,7 @@ pub use execution::round::{Admission, History, Ran, Round, Work};
 pub use execution::stamps;
 #[doc(hidden)]
 pub use execution::step::{Step, Steps};
+pub use execution::write_counts::{WriteCounts, WrittenDatabases};
 pub use interface::completion::{Complete, Completion};
 #[doc(hidden)]
 pub use interface::database;

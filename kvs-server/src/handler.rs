@@ -158,6 +158,7 @@ impl Handler {
             server_info: Arc::downgrade(&self.server_info),
             scripts: Arc::downgrade(&self.scripts),
             waiting: Arc::downgrade(&self.waiting),
+            feed: self.store.feed().as_ref().map(Arc::downgrade).unwrap_or_default(),
             port,
         });
     }

@@ -26,6 +26,7 @@ use crate::execution::draft::{Change, Held};
 use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listings;
 use crate::execution::stamps::Stamps;
+use crate::execution::write_counts::WriteCounts;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
@@ -71,6 +72,8 @@ pub struct Feed {
     /// The flushes whose keys are not all removed yet.
     pub flushes: Arc<Flushes>,
     pub(crate) listings: Listings,
+    /// The writes of each database.
+    pub writes: WriteCounts,
     wants_strings: AtomicBool,
     wants_values: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
@@ -200,10 +203,11 @@ impl Feed {
         self.state.locked().history = None;
     }
 
-    /// Ends all watches of transactions, and all flushes, because another server may have written their keys.
+    /// Ends the watches of transactions, the flushes and the counts of writes, because another server may have written.
     pub fn forget_writes(&self) {
         self.stamps.clear();
         self.flushes.clear();
+        self.writes.begin_epoch();
     }
 
     /// Sets the listener. Only the first call has an effect.

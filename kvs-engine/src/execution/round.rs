@@ -26,6 +26,7 @@ use crate::execution::feed::Event;
 use crate::execution::flushes::DraftFlushes;
 use crate::execution::program::{Program, run_within_limits};
 use crate::execution::stamps::DraftStamps;
+use crate::execution::write_counts::WrittenDatabases;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Operation, Outcome};
 use crate::interface::reserve_share::ReserveShare;
@@ -150,6 +151,8 @@ pub struct Round {
     pub silent_keys: Vec<Vec<u8>>,
     /// The keys among the changes that have only lost expired fields, or whose consumers have only asked for entries.
     pub upkeep_keys: Vec<Vec<u8>>,
+    /// The databases with other changes than expiry and upkeep.
+    pub written: WrittenDatabases,
     /// What the cache must learn if the round is kept.
     pub cache_update: CacheUpdate,
     /// The writes of watched keys, to be committed if the round is kept.
@@ -175,6 +178,7 @@ impl Round {
         let mut history = History::default();
         let mut panic = None;
         let mut result_bytes = 0;
+        let mut written = WrittenDatabases::default();
         let mut strings = PagedStrings::of(&draft);
 
         let mut works = works.into_iter().peekable();
@@ -199,6 +203,9 @@ impl Round {
                     if merges_strings {
                         history.drop_replaced_strings(&changes);
                     }
+                    for (key, _) in changes.iter().filter(|(key, _)| request.is_changed && draft.is_written(key)) {
+                        written.add(key);
+                    }
                     strings.add(&mut draft, &mut changes);
                     result_bytes += result.as_ref().map_or(0, Outcome::value_bytes);
                     ran.push(Ran { result, has_effect: request.has_effect(), is_refused: false });
@@ -219,7 +226,19 @@ impl Round {
         let Sealed { changes, heads, update: cache_update } = draft.seal();
         let silent_keys =
             heads.into_iter().filter_map(|(key, head)| (!history.amend(&key, head)).then_some(key)).collect();
-        Self { ran, changes, history, silent_keys, upkeep_keys, cache_update, stamps, flushes, has_missed, panic }
+        Self {
+            ran,
+            changes,
+            history,
+            silent_keys,
+            upkeep_keys,
+            written,
+            cache_update,
+            stamps,
+            flushes,
+            has_missed,
+            panic,
+        }
     }
 }
 

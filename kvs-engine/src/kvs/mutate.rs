@@ -117,6 +117,7 @@ impl Writer {
         if self.needs_draft(key, &locked.0) {
             return Ok(Path::Draft);
         }
+        self.feed.writes.count_key(key);
         self.write_one(locked, write, payload, Purpose::Grow, response).map(|()| Path::Direct)
     }
 
@@ -164,6 +165,7 @@ impl Writer {
             return Ok(Path::Direct);
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
+        self.feed.writes.count_key(key);
         let write = Write::plain(key, None);
         let response = || PendingResponse::new(completion.take().expect(PENDING), result);
         self.write_one((found, shard), write, &record::encode(write), Purpose::Shrink, response).map(|()| Path::Direct)
@@ -210,6 +212,9 @@ impl Writer {
         let shards = lock_shards(&self.reader, &writes, &mut found)?;
         if writes.iter().zip(&found).any(|(write, found)| self.needs_draft(write.key, found)) {
             return Ok(Path::Draft);
+        }
+        for write in &writes {
+            self.feed.writes.count_key(write.key);
         }
         let response = || PendingResponse::new(completion.take().expect(PENDING), Ok(Outcome::Done));
         self.write_all(&batch, &found, shards, response).map(|()| Path::Direct)

@@ -132,7 +132,7 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, cache_update, stamps, flushes, panic, .. } =
+        let Round { ran, changes, history, written, cache_update, stamps, flushes, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.share_cache(&mut draft, Writing::Patches);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
@@ -163,6 +163,7 @@ impl Updater {
         // 4. Append the last change of each key. Without a change, the replies wait only for what they have read.
         match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
             Ok(true) => {
+                feed.writes.count(written);
                 cache_update.commit();
                 stamps.commit();
                 flushes.commit();

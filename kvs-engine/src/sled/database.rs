@@ -244,8 +244,12 @@ impl Database {
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
         draft.serve_clients(&self.feed.stamps, &self.feed.flushes);
         let result = act(&mut draft);
-        let Effects { changes: writes, expired, messages, .. } = draft.finish()?;
+        let upkeep_keys = draft.upkeep_keys();
+        let Effects { changes: writes, is_changed, expired, messages, .. } = draft.finish()?;
         drop(source);
+        for (key, _) in writes.iter().filter(|(key, _)| is_changed && upkeep_keys.binary_search(key).is_err()) {
+            self.feed.writes.count_key(key);
+        }
         completion.as_ref().expect("the result is queued once").charge(&result);
         // A listing depends on every earlier removal.
         is_pending |= has_listed;

@@ -116,6 +116,7 @@ impl Round {
         };
         let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= max_time;
         let round = view.run(batch.requests().take(count), admit, is_late)?;
+        node.frontend.store.feed.writes.count(round.written);
         if round.changes.iter().flat_map(|(_, held)| held).map(|held| held.value.len()).sum::<usize>() > 2 * MAX_BYTES {
             deadline::check_unlimited()?;
         }

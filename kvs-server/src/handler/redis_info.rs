@@ -6,7 +6,7 @@ use std::fs::read_to_string;
 use std::time::UNIX_EPOCH;
 
 use kvs_commands::{Scripts, Section};
-use kvs_engine::Stats;
+use kvs_engine::{Stats, WriteCounts};
 use serde_json::{Map, Value};
 
 use super::server_info::ServerInfo;
@@ -51,6 +51,12 @@ pub(super) fn sections(
         ("cpu", cpu().unwrap_or_default()),
         ("cluster", fields!["cluster_enabled": u8::from(info.shards.is_some())]),
     ]
+}
+
+/// The section `writes`. Only the server that runs the rounds counts them, so only a transaction or a script gets it.
+pub(super) fn writes(counts: &WriteCounts) -> Section {
+    let by_database = counts.counts().map(|count| count.to_string()).join(",");
+    ("writes", fields!["writes_epoch": format!("{:016x}", counts.epoch()), "writes_by_database": by_database])
 }
 
 fn server(info: &ServerInfo, port: Option<u16>) -> Fields {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use kvs_commands::{Report, Reporter, Scripts};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::dynamic::Store;
+use kvs_engine::feed::Feed;
 
 use super::redis_info;
 use super::server_info::ServerInfo;
@@ -18,6 +19,7 @@ pub(super) struct ServerReporter {
     pub(super) server_info: Weak<ServerInfo>,
     pub(super) scripts: Weak<Scripts>,
     pub(super) waiting: Weak<Waiting>,
+    pub(super) feed: Weak<Feed>,
     /// The port for clients.
     pub(super) port: u16,
 }
@@ -30,8 +32,11 @@ impl Reporter for ServerReporter {
         let waiting = self.waiting.upgrade()?;
 
         let stats = has_index.then(|| store.stats());
+        let mut sections =
+            redis_info::sections(&server_info, stats.as_ref(), &scripts, waiting.figures(), Some(self.port));
+        sections.extend(self.feed.upgrade().map(|feed| redis_info::writes(&feed.writes)));
         Some(Report {
-            sections: redis_info::sections(&server_info, stats.as_ref(), &scripts, waiting.figures(), Some(self.port)),
+            sections,
             clients: Arc::clone(&waiting.clients),
             accepts_field_times: store.accepts_field_times(),
         })

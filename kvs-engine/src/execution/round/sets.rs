@@ -8,6 +8,7 @@ use crate::error::Result;
 use crate::execution::draft::{CacheUpdate, Change, Held, Source};
 use crate::execution::flushes::DraftFlushes;
 use crate::execution::stamps::{DraftStamps, Stamps};
+use crate::execution::write_counts::WrittenDatabases;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Operation, Outcome};
@@ -26,6 +27,7 @@ impl Round {
         let count = works.clone().try_fold(0, |count, work| as_set(work).map(|_| count + 1))?;
         let mut history = History { steps: Vec::with_capacity(count), ..History::default() };
         let mut changes = Vec::with_capacity(count);
+        let mut written = WrittenDatabases::default();
 
         for (key, value) in works.filter_map(as_set) {
             if is_internal(key) || stamps.is_watched(key) || !replaces_only_string(source, key, now) {
@@ -36,6 +38,7 @@ impl Round {
             admit(&Admission::new(true, None, &change)).ok()?;
 
             let [(key, content)] = change;
+            written.add(&key);
             changes.push((key.clone(), Some(held)));
             history.push(Step::Change { key, content, has_expired: false });
             if history.bytes >= MAX_BYTES {
@@ -50,6 +53,7 @@ impl Round {
             history,
             silent_keys: Vec::new(),
             upkeep_keys: Vec::new(),
+            written,
             cache_update: CacheUpdate::default(),
             stamps: DraftStamps::default(),
             flushes: DraftFlushes::default(),

@@ -1,0 +1,74 @@
+//! `WriteCounts` counts the writes of each database, so that an export can tell whether the keys have changed meanwhile.
+//! The removal of expired keys and other upkeep don't count. The counts are only in memory, on the
+//! server that runs the rounds.
+//!
+//! Invariant: a write is counted before its keys are unlocked. It may be counted several times, or although it fails.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::interface::database::{DATABASES, is_internal, split};
+
+/// The counts of one store.
+pub struct WriteCounts {
+    epoch: AtomicU64,
+    counts: [AtomicU64; DATABASES as usize],
+}
+
+impl Default for WriteCounts {
+    fn default() -> Self {
+        Self { epoch: AtomicU64::new(random_epoch()), counts: Default::default() }
+    }
+}
+
+impl WriteCounts {
+    /// A random number. Only the counts of one epoch are comparable.
+    #[must_use]
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::Relaxed)
+    }
+
+    /// Call it when the leader changes, because another member may count the next writes.
+    pub fn begin_epoch(&self) {
+        self.epoch.store(random_epoch(), Ordering::Relaxed);
+    }
+
+    /// The count of each database.
+    #[must_use]
+    pub fn counts(&self) -> [u64; DATABASES as usize] {
+        self.counts.each_ref().map(|count| count.load(Ordering::Relaxed))
+    }
+
+    /// Counts the write of a stored key.
+    #[inline]
+    pub(crate) fn count_key(&self, key: &[u8]) {
+        if !is_internal(key) {
+            self.counts[usize::from(split(key).0)].fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts one write in each of these databases.
+    pub fn count(&self, WrittenDatabases(mut bits): WrittenDatabases) {
+        while bits != 0 {
+            self.counts[bits.trailing_zeros() as usize].fetch_add(1, Ordering::Relaxed);
+            bits &= bits - 1;
+        }
+    }
+}
+
+fn random_epoch() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+/// The databases in which a round has written a key, with one bit for each.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WrittenDatabases(u16);
+
+impl WrittenDatabases {
+    /// Adds the database of a stored key.
+    pub(crate) fn add(&mut self, key: &[u8]) {
+        if !is_internal(key) {
+            self.0 |= 1 << split(key).0;
+        }
+    }
+}
