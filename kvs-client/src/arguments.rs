@@ -38,7 +38,7 @@ pub(crate) use kubectl::{
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
 pub(crate) use restore::{KeyFlags, LocalRestoreFlags};
-pub(crate) use transfer::{ExportFlags, ExportLoss, FileFormat, FileName, ImportFlags, Loss};
+pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, Loss};
 
 /// The command line of `kvs-client`.
 pub(crate) type Arguments = CommandLine<Command>;

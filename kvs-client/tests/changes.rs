@@ -95,7 +95,7 @@ fn export_keeps_expiry_and_import_skips_expired_entries() {
     let listed: Value = serde_json::from_str(server.run(["scan", "--values", "-o", "json"]).text()).unwrap();
     assert_eq!(listed, entry);
     let outcome = server.run(["export".as_ref(), table.as_os_str()]);
-    assert!(outcome.errors.contains("kvs-client: 1 ") && outcome.errors.contains("--format jsonl"), "{outcome:?}");
+    assert!(outcome.code == Some(1) && outcome.errors.contains("--format jsonl"), "{outcome:?}");
 
     let expired = json!({"key": "old", "value": "v", "expiresAtMs": 1});
     fs::write(&lines, format!("{expired}\n{entry}\n")).unwrap();

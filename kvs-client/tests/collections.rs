@@ -284,7 +284,7 @@ fn collections_that_only_redis_has_are_deleted_only_on_request() {
     import(&server, &[], &queue_line("a", ""));
     let export = format!("export --to-redis {}", redis.addr);
     server.run(export.split(' ')).assert_fails_naming(7, &["'queue' is a list"]);
-    let messages = server.succeed(&format!("{export} --delete-extra"));
+    let messages = server.lose(&format!("{export} --delete-extra"), "extra-keys");
     assert!(messages.contains("'done'") && messages.contains("--delete-extra-collections"), "{messages}");
     assert!(run_commands(redis.addr, "LLEN queue\nLLEN done").starts_with(":1\r\n:1\r\n"));
     assert!(server.succeed(&format!("{export} --delete-extra-collections")).contains("1 collections were deleted"));
@@ -340,12 +340,13 @@ fn a_server_without_collections_is_named_as_the_cause() {
     let outcome = run(client(["import", "--addr", &addr.to_string()]).arg(&file));
     assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:1: this server stores only"), "{outcome:?}");
     run_commands(redis.addr, "SET text v\nRPUSH queue a");
-    let outcome = run(&mut client(["import", "--addr", &addr.to_string(), "--from-redis", &redis.addr.to_string()]));
+    let flags = ["--if-missing", "--from-redis", &redis.addr.to_string()];
+    let outcome = run(client(["import", "--addr", &addr.to_string()]).args(flags));
     assert!(outcome.code == Some(1) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
 }
 
 #[test]
-fn an_export_warns_of_the_held_jobs_of_its_queues() {
+fn an_export_of_a_prefix_fails_for_the_held_jobs_of_its_queues() {
     let (server, _directory) = server();
     run_commands(
         server.addr,
@@ -353,9 +354,11 @@ fn an_export_warns_of_the_held_jobs_of_its_queues() {
     );
 
     let whole = server.succeed("export");
-    assert!(whole.contains("database 2 had 2 held jobs") && whole.contains("setting redeliver"), "{whole}");
-    let part = server.succeed("export --prefix ma");
-    assert!(part.contains("'mail'; --prefix leaves held jobs out"), "{part}");
+    assert!(!whole.contains("held"), "{whole}");
+    for format in ["jsonl", "csv"] {
+        let part = server.lose(&format!("export --prefix ma --format {format}"), "held-jobs");
+        assert!(part.contains("database 2 had 2 held jobs, of queues such as 'mail'"), "{part}");
+    }
     let other = server.succeed("export --prefix idle");
     assert!(!other.contains("held"), "{other}");
 }

@@ -69,9 +69,8 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     run_commands(redis.addr, &format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
     let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
-    let messages = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
-    assert!(messages.contains("database 0") && !messages.contains("database 3"), "{messages}");
-    server.run(["scan"]).assert_prints("three\n");
+    import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
+    server.run(["export"]).assert_notes("{\"key\":\"three\",\"value\":\"3\",\"db\":3}\n", "exported 1 keys");
     import(&server, &["--from-redis", &format!("redis://{addr}"), "--redis-password-file", file.to_str().unwrap()]);
     server.run(["get", "zero"]).assert_prints("0\n");
     let mut command = server.client(["import"]);
@@ -131,37 +130,35 @@ fn all_databases_are_copied_each_into_its_own() {
     let (redis, server, _directory) = servers(&["--databases", "20"]);
     run_commands(redis.addr, "SET k zero\nSELECT 15\nSET k fifteen\nSELECT 17\nSET k seventeen");
     let from = format!("import --from-redis redis://{}", redis.addr);
-    let all = format!("{from} --all-databases");
-    server.run(all.split(' ')).assert_fails_naming(7, &["database 17", "--db"]);
-    server.run(all.split(' ').chain(["--db", "1"])).assert_fails_naming(2, &["--all-databases", "--db"]);
-    server.run(["count"]).assert_prints("0\n");
+    assert!(server.lose(&from, "databases").contains("database 17 was not copied"));
+    server
+        .run(from.split(' ').chain(["--all-databases", "--db", "1"]))
+        .assert_fails_naming(2, &["--all-databases", "--db"]);
+    server.run(format!("{from}/17").split(' ')).assert_fails_naming(2, &["database 17", "--db"]);
     server.succeed(&format!("{from}/17 --db 4"));
-    run_commands(redis.addr, "SELECT 17\nFLUSHDB");
-    assert!(server.succeed(&all).starts_with("imported 2 keys"));
     for (database, value) in [("0", "zero\n"), ("4", "seventeen\n"), ("15", "fifteen\n")] {
         server.run(["get", "k", "--db", database]).assert_prints(value);
     }
+
     run_commands(redis.addr, "ACL SETUSER default -info");
-    server.run(all.split(' ')).assert_fails_naming(4, &["INFO"]);
-    server.succeed(&from);
+    server.run(from.split(' ')).assert_fails_naming(4, &["INFO", "--db N"]);
+    server.lose(&format!("{from}/0"), "unchecked");
 }
 
 #[test]
 #[ignore = "needs Redis"]
-fn a_second_database_overwrites_the_first_only_on_request() {
+fn a_database_gets_another_number_only_on_request() {
     let (redis, server, _directory) = servers(&[]);
-    run_commands(redis.addr, "SET shared zero\nSELECT 1\nSET shared one\nSELECT 2\nSET alone two");
+    run_commands(redis.addr, "SET shared zero\nSELECT 1\nSET shared one");
     let from = format!("import --from-redis redis://{}", redis.addr);
-    assert!(server.succeed(&from).contains("database 1 has keys too, and was not copied; --all-databases"));
-    server.run(format!("{from}/1").split(' ')).assert_fails_naming(2, &["'shared'", "--db 1"]);
-    server.run(["get", "shared"]).assert_prints("zero\n");
-    // A database that shares no name goes into database 0, also when the import is repeated.
-    for _ in 0..2 {
-        assert!(server.succeed(&format!("{from}/2")).contains("--db 2"));
+    server.run(format!("{from} --db 1").split(' ')).assert_fails_naming(2, &["database 1", "PORT/1"]);
+    server.run(format!("{from}/1 --follow --delete-extra").split(' ')).assert_fails_naming(2, &["--db 1"]);
+    for choice in ["/1", " --db 5", "/1 --db 0"] {
+        server.succeed(&format!("{from}{choice}"));
     }
-    server.run(["get", "alone"]).assert_prints("two\n");
-    server.succeed(&format!("{from}/1 --db 0"));
-    server.run(["get", "shared"]).assert_prints("one\n");
+    for (database, value) in [("1", "one\n"), ("5", "zero\n"), ("0", "one\n")] {
+        server.run(["get", "shared", "--db", database]).assert_prints(value);
+    }
 }
 
 #[test]

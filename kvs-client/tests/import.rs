@@ -244,7 +244,7 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
         let mut requests = 0;
         let (addr, lines) = fake::respond_to_lines(move |_| {
             requests += 1;
-            // The first request is a ping.
+            // The first request asks for evictions.
             Some(if requests == 4 { refusal } else { r#"{"ok":null}"# })
         });
         let directory = tempfile::tempdir().unwrap();
@@ -254,7 +254,7 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
         let outcome = run(client(["import".as_ref(), file.as_os_str()]).args(["--addr", &addr.to_string()]));
         assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
         assert!(outcome.errors.starts_with("imported 5 keys"), "{}", outcome.errors);
-        let sent: Vec<String> = lines.try_iter().skip(1).collect();
+        let sent: Vec<String> = lines.try_iter().filter(|line| !line.contains("\"info\"")).collect();
         let values: Vec<u32> = sent.iter().map(|line| line.split('"').rev().nth(1).unwrap().parse().unwrap()).collect();
         assert_eq!(values, [1, 2, 3, 4, 5, 3, 4, 5], "{code}");
     }
@@ -266,7 +266,7 @@ fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
     let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
     let mut refusals = codes.iter().map(refusal);
     let (addr, _lines) = fake::respond_to_lines(move |line| {
-        Some(if line.contains("ping") { None } else { refusals.next() }.unwrap_or(r#"{"ok":null}"#))
+        Some(if line.contains("\"info\"") { None } else { refusals.next() }.unwrap_or(r#"{"ok":null}"#))
     });
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("keys.jsonl");

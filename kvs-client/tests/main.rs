@@ -15,6 +15,7 @@ mod from_redis;
 mod import;
 #[cfg(feature = "kubernetes")]
 mod kubectl;
+mod losses;
 mod manual;
 #[cfg(feature = "object-storage")]
 mod object_storage;

@@ -114,7 +114,7 @@ fn an_export_has_all_shards_or_fails() {
     assert!(imported.code == Some(0) && !imported.errors.contains("existed"), "{}", imported.errors);
     assert_eq!(parsed(run(&servers[0], "export").text()), parsed(&input));
     let (copy, _directory) = server();
-    assert!(copy.succeed(&format!("import --from-redis {}", servers[0].addr)).contains("one node of a cluster"));
+    copy.lose(&format!("import --from-redis {}", servers[0].addr), "other-primaries");
 
     servers[0].succeed("check");
     servers.pop().unwrap().kill();

@@ -426,7 +426,7 @@ fn messages_during_an_export_appear_below_the_bar() {
     };
     let (first, last) = (page("\"x\""), page("null"));
     let mut was_refused = false;
-    let (addr, _lines) = fake::respond_to_lines(move |line| {
+    let addr = fake::idle_store(move |line| {
         if line.contains("\"db\"") {
             return Some(fake::NO_DATABASES);
         }

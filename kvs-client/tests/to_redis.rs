@@ -28,7 +28,7 @@ fn values_and_expiry_are_copied() {
 
 #[test]
 #[ignore = "needs Redis"]
-fn strings_that_the_store_lacks_need_a_decision() {
+fn keys_that_the_store_lacks_need_a_decision() {
     let (redis, server, _directory) = servers(&[]);
     run_commands(redis.addr, "SET app/kept old\nSET app/deleted old\nSET other old\nRPUSH app/list a");
     server.succeed("set app/kept new");
@@ -36,11 +36,15 @@ fn strings_that_the_store_lacks_need_a_decision() {
     let state = || {
         run_commands(redis.addr, "GET app/kept\nEXISTS app/deleted\nEXISTS other\nEXISTS app/list").replace("\r\n", " ")
     };
-    server.run(export.split(' ')).assert_fails_naming(7, &["2 in database 0", "--delete-extra", "--keep-extra"]);
+    server
+        .run(export.split(' '))
+        .assert_fails_naming(1, &["2 in database 0", "'app/list'", "--delete-extra", "--keep-extra"]);
     assert_eq!(state(), "$3 old :1 :1 :1 +OK ");
     server.succeed(&format!("{export} --keep-extra"));
     assert_eq!(state(), "$3 new :1 :1 :1 +OK ");
-    assert!(server.succeed(&format!("{export} --delete-extra --prefix app/")).contains("1 strings were deleted"));
+    let some = format!("{export} --delete-extra --prefix app/");
+    server.run(some.split(' ')).assert_fails_naming(1, &["'app/list'", "--delete-extra-collections"]);
+    assert!(server.succeed(&format!("{some} --accept-loss extra-keys")).contains("1 strings were deleted"));
     assert_eq!(state(), "$3 new :0 :1 :1 +OK ");
 
     server.succeed("set app/list text");
@@ -63,7 +67,7 @@ fn databases_are_never_merged() {
     let export = format!("export --to-redis redis://{}", redis.addr);
     server.run(format!("{export}/5").split(' ')).assert_fails_naming(2, &["database 1", "--db"]);
     server.run(format!("{export} --db 1").split(' ')).assert_fails_naming(2, &["PORT/1"]);
-    server.run(export.split(' ')).assert_fails_naming(7, &["1 in database 2", "'session'"]);
+    server.run(export.split(' ')).assert_fails_naming(1, &["1 in database 2", "'session'"]);
     server.succeed("set k nine --db 9");
     server.run(export.split(' ').chain(["--delete-extra"])).assert_fails_naming(7, &["out of range"]);
     server.succeed("rm k --db 9");
@@ -77,11 +81,11 @@ fn databases_are_never_merged() {
 
 #[test]
 #[ignore = "needs Redis"]
-fn held_jobs_cause_a_warning() {
+fn held_jobs_are_a_loss() {
     let (redis, server, _directory) = servers(&[]);
     run_commands(server.addr, "HSET kvs:redeliver mail 0\nHSET {mail}:held 1:1:1:right job");
-    let said = server.succeed(&format!("export --to-redis {}", redis.addr));
-    assert!(said.contains("1 held job, of queues such as 'mail'; Redis does not return"), "{said}");
+    let said = server.lose(&format!("export --to-redis {}", redis.addr), "held-jobs");
+    assert!(said.contains("1 held job, of queues such as 'mail', and Redis does not return"), "{said}");
 }
 
 #[test]

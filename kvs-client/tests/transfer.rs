@@ -3,14 +3,15 @@
 
 use crate::support;
 
+use std::cell::LazyCell;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -140,7 +141,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
     let made = file.clone();
-    let (addr, _sent) = fake::respond_to_lines(move |line| {
+    let addr = fake::idle_store(move |line| {
         if line.contains("\"scan\"") {
             fs::write(&made, "precious").unwrap();
         }
@@ -210,10 +211,11 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     assert!(outcome.errors.contains(&format!("line {saved} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
     let first = format!("{{\"set\":{{\"key\":\"{saved}\",");
-    // `after` may begin with lines that the killed import had sent. The resumed import begins with an `info` request.
-    let start = after.iter().position(|line| line.contains("\"info\"")).expect("the store's id is requested") + 1;
+    // `after` may begin with lines that the killed import had sent. The resumed import begins with two `info` requests, and
+    // ends with one.
+    let start = after.iter().position(|line| line.contains("\"info\"")).expect("the store's id is requested") + 2;
     assert!(after[start].starts_with(&first), "the line after the checkpoint is sent first: {}", after[start]);
-    assert_eq!(after.len() - start, LINES - saved, "every line after the checkpoint is sent once");
+    assert_eq!(after.len() - start - 1, LINES - saved, "every line after the checkpoint is sent once");
     assert!(!checkpoint.exists(), "a complete import removes its checkpoint");
 }
 
@@ -309,27 +311,34 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
 /// Starts a proxy for `server`, and returns its address. On its n-th connection, an export receives one page for a
 /// request that contains the n-th of the `stalls`. It writes a checkpoint, and then gets no further page.
 fn stalling_proxy(server: &Server, stalls: [&'static str; 2]) -> String {
-    let (upstream, mut stalls) = (server.addr, stalls.into_iter());
-    let addr = fake::listen(move |mut client| {
-        let stall = stalls.next();
-        let mut server = BufReader::new(TcpStream::connect(upstream).unwrap());
-        let mut has_scanned = false;
-        for request in BufReader::new(client.try_clone().unwrap()).lines().map_while(Result::ok) {
-            if stall.is_some_and(|text| request.contains(text)) && request.contains("\"scan\"") {
-                if has_scanned {
-                    continue;
-                }
-                has_scanned = true;
-                // A checkpoint is due after 1 s.
-                std::thread::sleep(std::time::Duration::from_secs(1));
-            }
-            server.get_mut().write_all(format!("{request}\n").as_bytes()).unwrap();
-            let mut response = String::new();
-            server.read_line(&mut response).unwrap();
-            client.write_all(response.as_bytes()).unwrap();
-        }
+    let upstream = server.addr;
+    let stalls = Arc::new(Mutex::new(stalls.into_iter()));
+    let addr = fake::listen(move |client| {
+        let stalls = Arc::clone(&stalls);
+        let server = TcpStream::connect(upstream).unwrap();
+        let (mut responses, mut receiver) = (server.try_clone().unwrap(), client.try_clone().unwrap());
+        std::thread::spawn(move || std::io::copy(&mut responses, &mut receiver));
+        std::thread::spawn(move || pass_requests(&client, &server, || stalls.lock().unwrap().next()));
     });
     addr.to_string()
+}
+
+/// Passes lines on. The first scan calls `stall` for the text of the scans that stall.
+fn pass_requests(client: &TcpStream, mut server: &TcpStream, stall: impl FnOnce() -> Option<&'static str>) {
+    let stall = LazyCell::new(stall);
+    let mut has_scanned = false;
+    for request in BufReader::new(client).split(b'\n').map_while(Result::ok) {
+        let request = String::from_utf8(request).unwrap() + "\n";
+        if request.contains("\"scan\"") && stall.is_some_and(|text| request.contains(text)) {
+            if std::mem::replace(&mut has_scanned, true) {
+                continue;
+            }
+            // A checkpoint is due after 1 s.
+            std::thread::sleep(std::time::Duration::from_secs(1));
+        }
+        server.write_all(request.as_bytes()).unwrap();
+    }
+    let _ = server.shutdown(std::net::Shutdown::Both);
 }
 
 #[test]
@@ -372,10 +381,30 @@ fn a_killed_export_resumes_without_losing_entries() {
     assert!(!checkpoint.exists());
 }
 
+#[test]
+fn a_resumed_export_reports_the_losses_of_its_earlier_run() {
+    let (server, directory) = server();
+    let script = "for i = 1, 1500 do redis.call('SET', i, string.rep('v', 1000), 'EX', 9000) end";
+    support::redis::run_commands(server.addr, &format!("EVAL \"{script}\" 0"));
+    let file = directory.path().join("all.csv");
+    let mut command = server.client(arguments("export", &file, &["--resume"]));
+    command.env("KVS_ADDR", stalling_proxy(&server, ["", "no scan has this text"]));
+    let mut child = command.stderr(Stdio::null()).spawn().unwrap();
+    until("a checkpoint is written", || directory.path().join("all.csv.resume").exists().then_some(()));
+    child.kill().unwrap();
+    child.wait().unwrap();
+
+    server.succeed("set 1 new --ttl 2h");
+    let Outcome { code, errors, .. } = run(command.stderr(Stdio::piped()));
+    assert!(code == Some(1) && errors.contains("continuing after"), "{errors}");
+    assert!(errors.contains("1500 keys have lost their expiry") && errors.ends_with(" expiry,writes\n"), "{errors}");
+    assert_eq!(fs::read_to_string(&file).unwrap().lines().count(), 1501);
+}
+
 /// A new export to the same file invalidates the checkpoint of the earlier export.
 #[test]
 fn a_new_export_deletes_the_old_checkpoint() {
-    let (addr, _sent) = fake::respond_to_lines(|line| {
+    let addr = fake::idle_store(|line| {
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#;
         // The connection breaks after the first page.
         (!line.contains("\"cursor\"")).then_some(if line.contains("\"db\"") { fake::NO_DATABASES } else { page })
@@ -395,7 +424,7 @@ fn a_new_export_deletes_the_old_checkpoint() {
 fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let server = || {
         let mut scans = 0;
-        let (addr, _sent) = fake::respond_to_lines(move |line| {
+        let addr = fake::idle_store(move |line| {
             scans += u32::from(line.contains("\"scan\""));
             Some(match (line.contains("\"cursor\""), scans) {
                 _ if line.contains("\"db\"") => fake::NO_DATABASES,

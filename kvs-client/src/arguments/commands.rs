@@ -32,7 +32,7 @@ pub(crate) enum Command {
     Check,
     /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, CSV, RDB or AOF) or of a Redis server
     #[command(
-        after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379 --all-databases"
+        after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379"
     )]
     Import(ImportFlags),
     /// Write all entries into a file, or to standard output, in a format that `import` reads; or copy them into Redis

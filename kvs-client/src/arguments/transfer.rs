@@ -55,28 +55,33 @@ impl FileName {
     }
 }
 
-/// What a copy from Redis can lose.
+/// The ways in which a copy can differ from its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Loss {
     /// Keys that can't be copied, such as the types of modules
     Keys,
-    /// Keys that Redis or the store evicts meanwhile
-    Evicted,
-    /// The expiry of hash fields, in a store with a member of 0.6.0 or older
+    /// Hashes, lists, sets, sorted sets and streams, which CSV can't hold
+    Collections,
+    /// The expiry of keys, which CSV can't hold
+    Expiry,
+    /// The expiry of hash fields, if the target can't keep it
     FieldExpiry,
     /// Functions that can't be copied
     Functions,
-    /// Whatever an undetected failover, eviction or write loses, where Redis does not report them
-    Unchecked,
-}
-
-/// What a copy into Redis can lose.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ExportLoss {
-    /// Keys that Redis evicts meanwhile
+    /// Jobs that are on their way to a worker, and would not return to their queue in the copy
+    HeldJobs,
+    /// Writes during the copy, which it can have only in part
+    Writes,
+    /// Keys that only the target has, and that may be outdated
+    ExtraKeys,
+    /// The databases of Redis above 15
+    Databases,
+    /// The keys of the other primaries of a Redis Cluster
+    OtherPrimaries,
+    /// Keys that Redis or the store evicts meanwhile
     Evicted,
-    /// The expiry of hash fields, before Redis 7.4 and Valkey 9
-    FieldExpiry,
+    /// Whatever an undetected failover, eviction or write loses, where the source does not report them
+    Unchecked,
 }
 
 /// The arguments of `import`.
@@ -108,7 +113,7 @@ pub(crate) struct RedisFlags {
     // The address can have a password, so neither help nor errors show it.
     #[arg(long, value_name = "ADDRESS", env = "KVS_IMPORT_FROM_REDIS")]
     pub(crate) from_redis: Option<String>,
-    /// With --from-redis, copy each database that has keys into the store's database of the same number
+    /// With --from-redis, copy each database into its own even if the address names one; --delete-extra then covers all
     #[arg(long, env = "KVS_IMPORT_ALL_DATABASES", value_parser = BoolishValueParser::new(), requires = "from_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) all_databases: bool,
@@ -123,7 +128,7 @@ pub(crate) struct RedisFlags {
     /// With --follow, how long Redis must have no write after Ctrl-C or SIGTERM
     #[arg(long, value_name = "TIME", default_value = "3s", env = "KVS_IMPORT_QUIET_TIME", value_parser = duration)]
     pub(crate) quiet_time: Duration,
-    /// With --from-redis or an RDB or AOF file, succeed in spite of these losses, separated by commas
+    /// Succeed in spite of these losses, separated by commas
     #[arg(long, value_name = "LOSS", value_delimiter = ',', env = "KVS_IMPORT_ACCEPT_LOSS")]
     pub(crate) accept_loss: Vec<Loss>,
     /// With --from-redis, copy nothing, but name the keys that differ between Redis and the store
@@ -169,13 +174,13 @@ pub(crate) struct ExportFlags {
     #[arg(long, env = "KVS_EXPORT_DELETE_EXTRA_COLLECTIONS", value_parser = BoolishValueParser::new())]
     #[arg(requires = "to_redis", conflicts_with = "file")]
     pub(crate) delete_extra_collections: bool,
-    /// With --to-redis, keep the strings in Redis that the store does not have
+    /// With --to-redis, keep the keys in Redis that the store does not have
     #[arg(long, env = "KVS_EXPORT_KEEP_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) keep_extra: bool,
-    /// With --to-redis, succeed in spite of these losses, separated by commas
+    /// Succeed in spite of these losses, separated by commas
     #[arg(long, value_name = "LOSS", value_delimiter = ',', env = "KVS_EXPORT_ACCEPT_LOSS")]
-    pub(crate) accept_loss: Vec<ExportLoss>,
+    pub(crate) accept_loss: Vec<Loss>,
     #[command(flatten)]
     pub(crate) redis: RedisAccess,
 }

@@ -19,7 +19,7 @@ mod word;
 mod writer;
 
 pub(crate) use digest::{Digest, KEY_STEPS, difference, digests, hash_of_groups};
-pub(crate) use endpoint::{Endpoint, StoreEndpoint, for_each_key, refusal};
+pub(crate) use endpoint::{Command, Endpoint, StoreEndpoint, for_each_key, refusal};
 pub(crate) use field_times::change_field_times;
 pub(crate) use kind::Kind;
 pub(crate) use part::Part;
@@ -27,4 +27,4 @@ pub(crate) use reader::{ExpiryForm, Reader};
 pub(crate) use strings::Strings;
 pub(crate) use versions::Versions;
 pub(crate) use word::word_to_json;
-pub(crate) use writer::Writer;
+pub(crate) use writer::{STAGING_SUFFIX, Writer};

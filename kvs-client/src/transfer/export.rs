@@ -4,19 +4,19 @@
 //!
 //! Invariants: a key that exists during the whole export is written exactly once. A restart of the server invalidates
 //! the scan cursor, and so do slots that move to another shard. An export into a file then starts again. An export into
-//! a pipe fails, because the reader has already consumed the output.
+//! a pipe fails, because the reader has already consumed the output. An export that is not whole keeps its output, and
+//! then fails unless the user has accepted each loss.
 
 mod encode;
 mod functions;
-mod held_jobs;
 mod pages;
 mod partial;
 mod redis;
+mod source;
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 
 use kvs_objects::selection::Selection;
@@ -28,12 +28,14 @@ use crate::error::{Error, cannot_write};
 use crate::escape;
 use crate::output::{Output, clear_redrawn, print_info};
 use crate::transfer::collection::ExpiryForm;
+use crate::transfer::losses;
 use crate::transfer::progress::Progress;
 use crate::transfer::resume::{Checkpoint, database_flag};
 
 use encode::Encoder;
-use pages::{Cursor, Pages};
-use partial::PartialFile;
+use pages::Pages;
+use partial::{PartialFile, Written};
+use source::Source;
 
 /// The maximum number of attempts of an export into a file. Each restart of the server causes another attempt.
 const MAX_ATTEMPTS: u32 = 5;
@@ -46,15 +48,10 @@ pub(crate) async fn run(
     flags: ExportFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let is_whole = flags.prefix.is_empty();
     match &flags.to_redis {
-        Some(url) => redis::run(session, chosen, url, &flags, output).await?,
-        None => write(session, chosen, flags, output).await?,
+        Some(url) => redis::run(session, chosen, url, &flags, output).await,
+        None => write(session, chosen, &flags, output).await,
     }
-    if is_whole {
-        functions::warn(session).await;
-    }
-    Ok(())
 }
 
 /// Appends some keys to a temporary file, as JSON lines.
@@ -62,10 +59,12 @@ pub(crate) async fn selected(session: &mut Router, selection: &Selection, mut fi
     for prefix in selection.prefixes() {
         let mut pages = Pages::open(session, Some(selection.database), prefix.to_vec(), Some(ExpiryForm::Time)).await?;
         pages.only = Some(selection.clone());
-        let progress = Progress::new("exported", 0, pages.total);
-        let mut export = Export { pages, is_first: true, encoder: Encoder::JSON_LINES, progress };
-        while let Some(page) = export.next_page(session).await? {
-            file.write_all(&page).map_err(|error| cannot_write(std::env::temp_dir(), &error))?;
+        let mut encoder = Encoder::JSON_LINES;
+        let mut progress = Progress::new("exported", 0, pages.total);
+        while let Some((database, page)) = pages.next(session).await? {
+            progress.count(page.keys(), progress.done + page.keys());
+            let lines = encoder.page(database, &page, false);
+            file.write_all(&lines).map_err(|error| cannot_write(std::env::temp_dir(), &error))?;
         }
     }
     clear_redrawn();
@@ -73,65 +72,85 @@ pub(crate) async fn selected(session: &mut Router, selection: &Selection, mut fi
 }
 
 /// Exports into a file, or to standard output.
-async fn write(session: &mut Router, chosen: Option<u8>, flags: ExportFlags, output: Output) -> Result<(), Error> {
-    let (mut encoder, prefix) = (Encoder::new(&flags)?, flags.prefix.clone().into_vec());
+async fn write(session: &mut Router, chosen: Option<u8>, flags: &ExportFlags, output: Output) -> Result<(), Error> {
+    let encoder = Encoder::new(flags)?;
     let mut file = (flags.file != Path::new("-")).then(|| PartialFile::open(&flags.file)).transpose()?;
     match (&mut file, flags.resume) {
         (Some(file), false) => file.restart()?,
         (None, true) => return Err(Error::Usage("--resume needs a file, not standard output".into())),
         _ => {}
     }
-    let form = encoder.has_collections().then_some(ExpiryForm::Time);
-    let (mut pages, mut keys) = (Pages::open(session, chosen, prefix.clone(), form).await?, 0);
-    let with_queues = if encoder.has_collections() { pages.databases() } else { &[] };
-    let held = held_jobs::warnings(session, with_queues, &flags).await?;
-    encoder.has_databases = pages.databases() != [0];
+
+    let mut export = Export::begin(session, chosen, flags, encoder).await?;
     if let Some(file) = file.as_mut().filter(|_| flags.resume) {
-        let what = format!("export {} of '{}'{}", encoder.description(), escape::bytes(&prefix), database_flag(chosen));
-        let checkpoint = Checkpoint::open(&flags.file, what, session.target_name(), session.store_id().await?)?;
-        if let (written, Some(cursor)) = file.resume(checkpoint)? {
-            keys = written;
-            pages.seek(cursor);
-        }
+        export.resume(session, file).await?;
     }
-    let (is_first, progress) = (pages.cursor().is_none(), Progress::new("exported", keys, pages.total));
-    let mut export = Export { pages, is_first, encoder, progress };
     let result = match &mut file {
         Some(file) => export.write_file(session, file).await,
         None => export.write_output(session).await,
     };
     export.progress.finish();
     result?;
-    export.encoder.warnings().chain(export.pages.warnings()).chain(held).for_each(|warning| print_info(&warning));
+
+    export.conclude(session).await?;
     if file.is_some() { export.progress.report(output) } else { Ok(()) }
 }
 
-/// An export in progress.
-struct Export {
-    pages: Pages,
+/// An attempt of an export.
+struct Export<'a> {
+    /// The database of `--db`.
+    chosen: Option<u8>,
+    flags: &'a ExportFlags,
+    source: Source,
     /// Whether the next page begins the output.
     is_first: bool,
     encoder: Encoder,
     progress: Progress,
 }
 
-impl Export {
+impl<'a> Export<'a> {
+    async fn begin(
+        session: &mut Router,
+        chosen: Option<u8>,
+        flags: &'a ExportFlags,
+        mut encoder: Encoder,
+    ) -> Result<Self, Error> {
+        let form = encoder.has_collections().then_some(ExpiryForm::Time);
+        let source = Source::open(session, chosen, flags, form).await?;
+        encoder.has_databases = source.pages.databases() != [0];
+        let progress = Progress::new("exported", 0, source.pages.total);
+        Ok(Self { chosen, flags, source, is_first: true, encoder, progress })
+    }
+
+    /// Continues at the checkpoint of an earlier run, if there is one.
+    async fn resume(&mut self, session: &mut Router, file: &mut PartialFile) -> Result<(), Error> {
+        let prefix = escape::bytes(self.flags.prefix.as_encoded_bytes());
+        let what = format!("export {} of '{prefix}'{}", self.encoder.description(), database_flag(self.chosen));
+        let checkpoint = Checkpoint::open(&self.flags.file, what, session.target_name(), session.store_id().await?)?;
+        let Some(Written { keys, cursor, mark, expiring }) = file.resume(checkpoint)? else { return Ok(()) };
+
+        self.source.pages.seek(cursor);
+        self.source.mark = mark;
+        self.is_first = false;
+        self.encoder.expiring = expiring;
+        self.progress = Progress::new("exported", keys, self.source.pages.total);
+        Ok(())
+    }
+
     async fn write_file(&mut self, session: &mut Router, file: &mut PartialFile) -> Result<(), Error> {
         let mut cause = "";
         for _ in 0..MAX_ATTEMPTS {
             let error = loop {
                 match self.next_page(session).await {
-                    Ok(Some(page)) => file.append(&page, self.progress.done, self.cursor())?,
+                    Ok(Some(page)) => file.append(&page, self.written())?,
                     Ok(None) => return file.finish(),
                     Err(error) => break error,
                 }
             };
-            cause = self.pages.interruption(&error).ok_or(error)?;
+            cause = self.source.pages.interruption(&error).ok_or(error)?;
             print_info(&format!("{cause} during the export; starting again"));
-            self.pages.rewind();
-            self.is_first = true;
-            self.progress.restart();
             file.restart()?;
+            *self = Self::begin(session, self.chosen, self.flags, Encoder::new(self.flags)?).await?;
         }
         Err(Error::Data(format!("{cause} {MAX_ATTEMPTS} times during the export; try again later")))
     }
@@ -150,15 +169,32 @@ impl Export {
         Ok(())
     }
 
-    /// The place for a checkpoint. There is none after a collection was left out, so that a resumed export finds that
-    /// collection again, and warns of it.
-    fn cursor(&self) -> Option<Cursor> {
-        self.pages.cursor().filter(|_| !self.encoder.has_left_out())
+    /// The content of a checkpoint. There is none after a collection was left out, so that a resumed export finds that
+    /// loss again.
+    fn written(&self) -> Option<Written> {
+        let cursor = self.source.pages.cursor().filter(|_| !self.encoder.has_left_out())?;
+        let mark = self.source.mark.clone();
+        Some(Written { keys: self.progress.done, cursor, mark, expiring: self.encoder.expiring })
+    }
+
+    /// Fails if the complete output lacks something that the user has not accepted.
+    async fn conclude(&self, session: &Router) -> Result<(), Error> {
+        if let Some(warning) = self.encoder.formula_warning() {
+            print_info(&warning);
+        }
+
+        let mut found = self.encoder.losses();
+        found.extend(self.source.libraries.missing_in_file());
+        found.extend(self.source.losses(session).await);
+        let file = &self.flags.file;
+        let name =
+            if file == Path::new("-") { "the output".to_owned() } else { format!("the file {}", file.display()) };
+        losses::conclude(&format!("{name} is usable, but not a whole copy"), &self.flags.accept_loss, found)
     }
 
     /// Explains why an export into a pipe can't continue after a restart of the server.
     fn explain(&self, error: Error) -> Error {
-        match self.pages.interruption(&error) {
+        match self.source.pages.interruption(&error) {
             Some(cause) if !matches!(error, Error::SlotsMoved { .. }) => {
                 Error::Data(format!("{cause} during the export ({error}); export into a file, which can start again"))
             }
@@ -168,7 +204,7 @@ impl Export {
 
     /// Reads, counts and encodes the next page; `None` after the last one.
     async fn next_page(&mut self, session: &mut Router) -> Result<Option<Vec<u8>>, Error> {
-        let Some((database, page)) = self.pages.next(session).await? else { return Ok(None) };
+        let Some((database, page)) = self.source.pages.next(session).await? else { return Ok(None) };
         self.progress.count(page.keys(), self.progress.done + page.keys());
         Ok(Some(self.encoder.page(database, &page, std::mem::take(&mut self.is_first))))
     }

@@ -7,8 +7,10 @@
 //! * Keys are set in the order of the source, so the last entry for a key wins.
 //! * If the server refuses an entry, the client reports the error without waiting for more input. Waiting for the
 //!   source does not count towards `--timeout`.
+//! * An import that is not whole keeps its keys, and then fails unless the user has accepted each loss.
 
 mod csv;
+mod extra_keys;
 mod file;
 mod follow;
 mod functions;
@@ -27,18 +29,20 @@ use std::path::Path;
 use kvs_protocol::{Expected, Verb};
 use tokio::task::JoinHandle;
 
-use crate::arguments::{FileFormat, FileName, ImportFlags};
+use crate::arguments::{FileFormat, FileName, ImportFlags, Loss};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::input::{self, Lines, Position};
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
 use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::losses::conclude;
 use crate::transfer::progress::Progress;
 use crate::transfer::resume::{Checkpoint, database_flag};
 
 use file::FileSource;
 use functions::Functions;
+use losses::Remarks;
 use queue::{Batches, Queue};
 use rdb::RdbReader;
 use redis::RedisSource;
@@ -67,7 +71,7 @@ pub(crate) async fn run(
             ));
         }
         let import = Import::of_file(session, chosen, &flags, queue).await?;
-        return complete(import, session, batches, output).await;
+        return complete(import, session, batches, &flags, output).await;
     }
     session.call(Verb::Ping).await?;
     let mut store = StoreEndpoint::new(session);
@@ -79,34 +83,38 @@ pub(crate) async fn run(
         if flags.redis.verify {
             return verify::run(session, chosen, url, &flags, output).await;
         }
-        let mut source = RedisSource::open(session, chosen, url, &flags, &mut store).await?;
-        let refused = Functions::new(&flags).copy(&mut source.redis, &mut store).await?;
-        refused.iter().for_each(|it| print_info(it));
-        return complete(Import::of_redis(source, session, &flags, queue), session, batches, output).await;
+        let source = RedisSource::open(session, chosen, url, &flags, &mut store).await?;
+        let import = Import::of_redis(source, session, &mut store, &flags, queue).await?;
+        return complete(import, session, batches, &flags, output).await;
     };
     if flags.resume {
         return Err(Error::Usage("--resume does not work for an RDB or AOF file; importing it again is safe".into()));
     }
     let importing = async {
         let (_reader, redis) = RdbReader::load(path, &file, flags.rdb_reader.as_deref(), session.timeout).await?;
-        let mut source = RedisSource::of_file(session, chosen, redis, &flags, &mut store).await?;
-        let refused = Functions::new(&flags).copy(&mut source.redis, &mut store).await?;
-        refused.iter().for_each(|it| print_info(it));
-        complete(Import::of_redis(source, session, &flags, queue), session, batches, output).await
+        let source = RedisSource::of_file(session, chosen, redis, &flags, &mut store).await?;
+        let import = Import::of_redis(source, session, &mut store, &flags, queue).await?;
+        complete(import, session, batches, &flags, output).await
     };
     // A signal must end the reader too.
     DeferredSignals::begin().interruptible(importing).await
 }
 
 /// Stores all entries, and reports the result.
-async fn complete(import: Import, session: &mut Router, batches: Batches, output: Output) -> Result<(), Error> {
-    let Import { reader, mut storer } = import;
+async fn complete(
+    import: Import,
+    session: &mut Router,
+    batches: Batches,
+    flags: &ImportFlags,
+    output: Output,
+) -> Result<(), Error> {
+    let Import { reader, mut storer, evictions } = import;
     let result = match storer.store_all(session, batches).await {
         Ok(()) => reader.await.unwrap_or_else(|error| Err(Error::Runtime(error.into()))),
         Err(error) => Err(error),
     };
     storer.progress.finish();
-    result.iter().flatten().for_each(|skipped| print_info(skipped));
+    result.iter().flat_map(|remarks| &remarks.notices).for_each(|notice| print_info(notice));
     if let kept @ 1.. = storer.kept() {
         print_info(&format!("{kept} of these keys existed already and kept their values"));
     }
@@ -119,22 +127,47 @@ async fn complete(import: Import, session: &mut Router, batches: Batches, output
         }
         _ => {}
     }
-    result.map_err(|error| reworded(error, |cause| format!("{cause}; {} keys were imported", storer.progress.keys)))?;
+    let with_count = |cause: &str| format!("{cause}; {} keys were imported", storer.progress.keys);
+    let mut found = result.map_err(|error| reworded(error, with_count))?.losses;
+    found.extend(storer.stranded_jobs.take());
+
+    if losses::store_evictions(session).await? != evictions {
+        let text = "the store has evicted keys of its cache meanwhile; give it more room, and import again";
+        found.push((Loss::Evicted, text.to_owned()));
+    }
+    conclude("the imported keys are stored, but are not a whole copy", &flags.redis.accept_loss, found)?;
     storer.progress.report(output)
 }
 
 /// An import in progress.
 struct Import {
-    /// The task that reads the source. It returns messages about skipped entries.
-    reader: JoinHandle<Result<Vec<String>, Error>>,
+    /// The task that reads the source.
+    reader: JoinHandle<Result<Remarks, Error>>,
     storer: Storer,
+    /// The number of keys that the store had evicted before.
+    evictions: u64,
 }
 
 impl Import {
-    /// Starts reading a Redis server.
-    fn of_redis(source: RedisSource, session: &Router, flags: &ImportFlags, queue: Queue) -> Self {
+    /// Copies the functions of a Redis server, and starts reading its keys.
+    async fn of_redis(
+        mut source: RedisSource,
+        session: &mut Router,
+        store: &mut StoreEndpoint,
+        flags: &ImportFlags,
+        queue: Queue,
+    ) -> Result<Self, Error> {
+        let evictions = losses::store_evictions(session).await?;
+        let mut found = Functions::new(flags).copy(&mut source.redis, store).await?;
+        if source.redis.has_other_primaries().await? {
+            let text = "this server is one node of a cluster; import from each other primary too";
+            found.push((Loss::OtherPrimaries, text.to_owned()));
+        } else if !flags.if_missing {
+            found.extend(extra_keys::find(&mut source, session, store).await?);
+        }
+
         let storer = Storer::new(session, flags, Progress::new("imported", 0, source.total));
-        Self { reader: tokio::spawn(source.read(queue)), storer }
+        Ok(Self { reader: tokio::spawn(source.read(queue, found)), storer, evictions })
     }
 
     /// Starts reading a file, or standard input. With `--resume`, continues where an earlier run stopped.
@@ -151,8 +184,6 @@ impl Import {
         let lines = Lines::new(file.into_std().await, name.clone());
         let mut source = FileSource::new(lines, flags.format, named).into_database(chosen);
         let checkpoint = if !flags.resume {
-            // Report an unreachable server at once, even if no input arrives.
-            session.call(Verb::Ping).await?;
             None
         } else if total.is_none() || path == Path::new("-") {
             return Err(Error::Usage(format!("--resume needs a regular file that can be read again, not {name}")));
@@ -166,7 +197,9 @@ impl Import {
         };
         let progress = Progress::new("imported", source.progress(), total);
         let storer = Storer::new(session, flags, progress).of_file(name, checkpoint);
-        Ok(Self { reader: tokio::spawn(source.read(queue)), storer })
+        // This also reports an unreachable server at once, even if no input arrives.
+        let evictions = losses::store_evictions(session).await?;
+        Ok(Self { reader: tokio::spawn(source.read(queue)), storer, evictions })
     }
 }
 

@@ -69,11 +69,6 @@ impl Progress {
         self.is_hidden = true;
     }
 
-    /// Resets the count and the clock.
-    pub(crate) fn restart(&mut self) {
-        *self = Self::new(self.verb, 0, self.total);
-    }
-
     /// Shows the final count.
     pub(crate) fn finish(&self) {
         let elapsed = self.begin.elapsed();
@@ -132,15 +127,6 @@ mod tests {
         assert_eq!(line(500, 750, Some(1_000)), " 75 % [###############-----] 30 keys, 3/s, 0:10 left");
         assert_eq!(line(0, 250, None), "30 keys, 3/s");
         assert_eq!(line(0, 0, Some(0)), "30 keys, 3/s");
-    }
-
-    #[test]
-    fn restart_resets_the_count_and_the_clock() {
-        let mut progress = Progress::new("exported", 0, None);
-        progress.count(1, 1);
-        let anew = Instant::now();
-        progress.restart();
-        assert!(progress.keys == 0 && progress.begin >= anew, "the time before the restart does not count");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::transfer::files;
+use crate::transfer::write_mark::WriteMark;
 
 /// The interval between checkpoints, which limits the work that a killed run must repeat.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -49,6 +50,12 @@ pub(crate) struct State {
     /// Export: whether the strings of that database are complete, so that the cursor is that of its collections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) collections: bool,
+    /// Export: the writes of the store before the first page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mark: Option<WriteMark>,
+    /// Export: the number of keys in the completed part that have lost their expiry.
+    #[serde(default)]
+    pub(crate) expiring: u64,
 }
 
 /// A checkpoint and its file.
@@ -78,6 +85,8 @@ impl Checkpoint {
             cursor: None,
             database: None,
             collections: false,
+            mark: None,
+            expiring: 0,
         };
         let state = match read(&path)? {
             Some(found) => check_same_work(&path, found, first)?,

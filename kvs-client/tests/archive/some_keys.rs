@@ -269,7 +269,7 @@ fn an_export_and_a_dump_name_the_functions_that_they_lack() {
     assert!(!server.succeed("export").contains("functions"));
     let library = "#!lua name=billing\nredis.register_function('one', function() return 1 end)";
     assert_eq!(Client::connect(server.addr).ask(&["FUNCTION", "LOAD", library]), bulk("billing"));
-    assert!(server.succeed("export").contains("were not exported: billing;"));
+    assert!(server.lose("export", "functions").contains("were not exported: billing;"));
     server.kill();
     scene.run("kvs-server dump --data-dir data").assert_notes("", "not in the dump: billing;");
 }

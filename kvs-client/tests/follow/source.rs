@@ -43,7 +43,7 @@ fn elements_that_suddenly_grow_cause_no_eviction() {
 fn pushes_between_the_pages_of_a_list_repeat_no_element() {
     let (redis, server, _directory) = servers(&[]);
     run_commands(redis.addr, "EVAL \"for i = 1, 20000 do redis.call('RPUSH', 'jobs', i) end\" 0");
-    let import = || server.succeed(&format!("import --from-redis {}", redis.addr));
+    let import = || server.succeed(&format!("import --from-redis {} --accept-loss writes", redis.addr));
     let messages = beside(redis.addr, |job| format!("LPUSH jobs new-{job}"), import);
     let oldest = "LRANGE jobs -20000 -1";
     assert!(run_commands(server.addr, oldest) == run_commands(redis.addr, oldest), "{messages}");

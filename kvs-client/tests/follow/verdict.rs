@@ -28,8 +28,6 @@ fn each_kind_of_write_in_the_quiet_time_fails_the_move() {
 fn expiry_and_other_applications_do_not_fail_the_move() {
     let (redis, server, _directory) = servers(&[]);
     run_commands(redis.addr, "SET app/kept 1\nSELECT 1\nSET other 1");
-    let unchosen = server.run(["import", "--follow", "--from-redis", &redis.addr.to_string()]);
-    unchosen.assert_fails_naming(1, &["database 1", "--all-databases"]);
     for flag in ["--follow", "--verify"] {
         let mistyped = server.run(["import", flag, "--prefix", "app/*", "--from-redis", &redis.addr.to_string()]);
         assert!(mistyped.code == Some(1) && mistyped.errors.contains("none of the chosen"), "{}", mistyped.errors);
@@ -42,6 +40,26 @@ fn expiry_and_other_applications_do_not_fail_the_move() {
     let follower = Follower::start(&server, redis.addr, &["--delete-extra"]);
     run_commands(redis.addr, "EVAL \"for i = 1, 100 do redis.call('SET', i, i, 'PX', i * 20) end\" 0");
     follower.assert_ends(0, "is in step");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn all_databases_are_followed_but_only_the_named_ones_lose_keys() {
+    let (redis, server, _directory) = servers(&[]);
+    let url = redis.addr.to_string();
+    run_commands(redis.addr, "SET k 0\nSELECT 1\nSET k 1");
+    server.succeed("set extra 0");
+    let follower = Follower::start_at(&server, &url, &["--delete-extra"]);
+    server.succeed("set foreign 7 --db 7");
+    run_commands(redis.addr, "SELECT 9\nFLUSHDB\nSELECT 2\nSET k 2");
+    follower.assert_ends(0, "is in step");
+    server.succeed("rm foreign --db 7");
+    verify(&server, redis.addr).assert_notes("", "compared 3 keys");
+
+    server.succeed("set extra 1 --db 1");
+    let again = server.run(["import", "--follow", "--delete-extra", "--from-redis", &url]);
+    again.assert_fails_naming(2, &["database 1", "--all-databases"]);
+    server.run(["get", "extra", "--db", "1"]).assert_prints("1\n");
 }
 
 #[test]
@@ -101,7 +119,7 @@ fn an_eviction_fails_the_copy_and_is_not_mirrored() {
 #[ignore = "needs Redis"]
 fn each_loss_needs_its_own_consent() {
     let (redis, server, _directory) = servers(&[]);
-    let url = redis.addr.to_string();
+    let url = format!("{}/0", redis.addr);
     run_commands(redis.addr, "SET bitmap short\nACL SETUSER default -info");
     let outcome = server.run(["import", "--follow", "--from-redis", &url, "--accept-loss", "keys"]);
     outcome.assert_fails_naming(1, &["INFO", "--accept-loss unchecked"]);

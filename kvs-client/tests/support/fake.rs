@@ -4,6 +4,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// The response of a server without databases to a request with the field `db`.
@@ -41,6 +42,30 @@ pub fn respond_to_lines(
         }
     });
     (addr, lines)
+}
+
+/// A store without writes, functions or shards. `respond` gets the counts and scans of an export, as in
+/// [`respond_to_lines`].
+pub fn idle_store(respond: impl FnMut(&str) -> Option<&'static str> + Send + 'static) -> SocketAddr {
+    let respond = Arc::new(Mutex::new(respond));
+    listen(move |stream| {
+        let respond = Arc::clone(&respond);
+        thread::spawn(move || {
+            for line in BufReader::new(&stream).lines().map_while(Result::ok) {
+                let response = match line.as_str() {
+                    "MULTI" | "INFO" | "SELECT" => Some("+OK\r"),
+                    "EXEC" => Some("*1\r\n$36\r\nwrites_epoch:1\r\nwrites_by_database:0\r"),
+                    "FUNCTION" | "HKEYS" | "EXISTS" => Some("*0\r"),
+                    argument if !argument.starts_with('{') => continue,
+                    request if request.contains("\"info\"") => Some(r#"{"ok":null}"#),
+                    request => respond.lock().unwrap()(request),
+                };
+                if response.is_none_or(|text| (&stream).write_all(format!("{text}\n").as_bytes()).is_err()) {
+                    return;
+                }
+            }
+        });
+    })
 }
 
 /// A loopback address without a listener.

@@ -207,6 +207,16 @@ impl Server {
         errors
     }
 
+    /// Runs a copy that must fail for exactly these `losses`, and succeed once they are accepted. Returns the standard
+    /// error of the failure.
+    #[track_caller]
+    pub fn lose(&self, line: &str, losses: &str) -> String {
+        let Outcome { code, errors, .. } = self.run(line.split(' '));
+        assert!(code == Some(1) && errors.contains(&format!("--accept-loss {losses}\n")), "{line}: {code:?} {errors}");
+        self.succeed(&format!("{line} --accept-loss {losses}"));
+        errors
+    }
+
     /// Like [`succeed`](Self::succeed), but returns standard output.
     #[track_caller]
     pub fn print(&self, line: &str) -> String {

@@ -253,7 +253,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
         let (reader, mut writer) = tokio::io::split(theirs);
         let (mut lines, mut received) = (BufReader::new(reader).lines(), Vec::new());
         while let Ok(Some(line)) = lines.next_line().await {
-            // The first request is a ping.
+            // The first and the last request ask for evictions.
             if received.len() == 1 {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
@@ -267,7 +267,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
     crate::transfer::import::run(&mut session, None, flags, Output::Text).await.unwrap();
     drop(session);
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));
-    assert!(serving.await.unwrap()[1..] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
+    assert!(serving.await.unwrap()[1..=LINES] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
 }
 
 #[tokio::test]

@@ -172,9 +172,18 @@ impl StoreEndpoint {
 
     /// Sends a command to each shard, and returns their replies.
     pub(crate) async fn send_to_all(&mut self, command: Command) -> Result<Vec<Reply>, Error> {
+        Ok(self.pipeline_to_all(0, &[command]).await?.concat())
+    }
+
+    /// Sends a pipeline to each shard, and returns the replies of each.
+    pub(crate) async fn pipeline_to_all(
+        &mut self,
+        database: u32,
+        commands: &[Command],
+    ) -> Result<Vec<Vec<Reply>>, Error> {
         let mut replies = Vec::new();
         for mut server in self.session.servers().await? {
-            replies.extend(send_with_retries(&mut server, 0, &[std::slice::from_ref(&command)]).await?);
+            replies.push(send_with_retries(&mut server, database, &[commands]).await?);
         }
         Ok(replies)
     }

@@ -136,11 +136,11 @@ impl Reader {
         }
     }
 
-    /// Warnings about the collections that were read.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let (Tally(count, key), text) =
-            (&self.shifted, "long lists changed while they were copied, so their copies may lack or repeat elements");
-        (*count > 0).then(|| format!("{count} {text} (such as '{key}')")).into_iter().collect()
+    /// Describes the lists whose copies a write may have damaged.
+    pub(crate) fn shifted_lists(&self) -> Option<String> {
+        let Tally(count, key) = &self.shifted;
+        let text = "long lists changed while they were copied, so their copies may lack or repeat elements";
+        (*count > 0).then(|| format!("{count} {text} (such as '{key}')"))
     }
 
     async fn measure(&mut self, endpoint: &mut impl Endpoint) -> Result<(), Error> {

@@ -25,7 +25,7 @@ use crate::error::Error;
 use crate::escape::excerpt;
 
 /// The end of a staging key. Its beginning is the collection's key, so that Redis' permissions for a prefix cover it.
-const STAGING_SUFFIX: &[u8] = b".kvs-client-partial";
+pub(crate) const STAGING_SUFFIX: &[u8] = b".kvs-client-partial";
 /// A field of a staged hash that never expires. Without it, the hash would end if its first fields expired early.
 const ANCHOR_FIELD: &[u8] = b"\0kvs-client-partial";
 /// A staging key expires this long after its last write: a day, because the input can be a slow pipe.

@@ -13,10 +13,11 @@ use flate2::write::GzEncoder;
 use kvs_protocol::Entry;
 
 use super::pages::Page;
-use crate::arguments::{ExportFlags, FileFormat, FileName};
+use crate::arguments::{ExportFlags, FileFormat, FileName, Loss};
 use crate::error::Error;
 use crate::escape;
 use crate::transfer::collection::line;
+use crate::transfer::losses::Finding;
 
 /// The first record of a CSV file. The last column is left out if only database 0 is exported.
 const COLUMNS: [&str; 4] = ["key", "value", "encoding", "db"];
@@ -32,7 +33,7 @@ pub(super) struct Encoder {
     /// Whether CSV has the column `db`.
     pub(super) has_databases: bool,
     /// The number of entries whose expiry time was not written.
-    expiring: u64,
+    pub(super) expiring: u64,
     /// The number of entries that a spreadsheet would run as a formula.
     formulas: u64,
     /// The number of collections that CSV has left out, and the key of the first one.
@@ -86,9 +87,6 @@ impl Encoder {
 
     /// Encodes a page of a database. The first page begins the file, and has strings.
     pub(super) fn page(&mut self, database: u8, page: &Page, is_first: bool) -> Vec<u8> {
-        if is_first {
-            (self.expiring, self.formulas, self.left_out) = (0, 0, None);
-        }
         let mut text = Vec::new();
         match (page, self.format) {
             (Page::Strings(entries), FileFormat::Jsonl) => entries.iter().for_each(|entry| {
@@ -117,20 +115,23 @@ impl Encoder {
         }
     }
 
-    /// Warnings about the encoded entries.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let expiring = "expire, but CSV does not store expiry times; use --format jsonl to keep them";
-        let formulas = "have text that a spreadsheet would run as a formula; --escape-formulas writes it as text";
-        let counts = [(self.expiring, expiring), (self.formulas, formulas)].into_iter();
-        let left_out = self.left_out.as_ref().map(|(count, key)| {
-            format!(
-                "{count} keys were not exported, because CSV can't hold collections such as '{key}'; use --format jsonl"
-            )
-        });
-        counts
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, text)| format!("{count} of these keys {text}"))
-            .chain(left_out)
+    /// What CSV could not hold.
+    pub(super) fn losses(&self) -> Vec<Finding> {
+        let mut found = Vec::new();
+        if let Some((count, key)) = &self.left_out {
+            let text = format!("{count} keys were not exported, because CSV can't hold collections such as '{key}'");
+            found.push((Loss::Collections, format!("{text}; use --format jsonl")));
+        }
+        if self.expiring > 0 {
+            let text = format!("{} keys have lost their expiry, because CSV can't hold a TTL", self.expiring);
+            found.push((Loss::Expiry, format!("{text}; use --format jsonl")));
+        }
+        found
+    }
+
+    pub(super) fn formula_warning(&self) -> Option<String> {
+        let text = "have text that a spreadsheet would run as a formula; --escape-formulas writes it as text";
+        (self.formulas > 0).then(|| format!("{} of these keys {text}", self.formulas))
     }
 
     fn write_rows(&mut self, database: u8, entries: &[Entry], is_first: bool, text: &mut Vec<u8>) {

@@ -1,40 +1,60 @@
-//! Warns of the libraries of functions, which an export does not have.
+//! Reads the libraries of functions of a store, which no file can hold, and copies them into Redis.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use crate::connection::redis::Reply;
-use crate::connection::shards::Router;
+use crate::arguments::Loss;
+use crate::connection::redis::{Redis, Reply};
 use crate::error::Error;
-use crate::output::print_info;
 use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::losses::Finding;
 
-/// The keys are exported already, so the question must not delay the end for long.
-const LIMIT: Duration = Duration::from_secs(5);
+/// The code of each library by its name; `None` if the store refuses to list them.
+pub(super) struct Libraries(Option<BTreeMap<String, Vec<u8>>>);
 
-/// Names the libraries of the store, if it has any.
-pub(super) async fn warn(session: &Router) {
-    match tokio::time::timeout(LIMIT, libraries(&mut StoreEndpoint::new(session))).await {
-        Ok(Ok(names)) if names.is_empty() => {}
-        Ok(Ok(names)) => print_info(&format!(
-            "the functions of these libraries were not exported: {}; `kvs-client redis FUNCTION LIST WITHCODE` prints \
-             them, and a backup has them",
-            names.join(", ")
-        )),
-        _ => print_info("an export has no functions, and the store did not say whether it has any"),
+impl Libraries {
+    /// Reads the libraries of all shards. They are not part of an export with a prefix. The token must permit
+    /// `database`.
+    pub(super) async fn read(store: &mut StoreEndpoint, database: u8, prefix: &[u8]) -> Result<Self, Error> {
+        let mut libraries = BTreeMap::new();
+        if !prefix.is_empty() {
+            return Ok(Self(Some(libraries)));
+        }
+
+        let list = vec![b"FUNCTION".into(), b"LIST".into(), b"WITHCODE".into()];
+        for reply in store.pipeline_to_all(database.into(), &[list]).await?.concat() {
+            let Some(listed) = reply.into_array() else { return Ok(Self(None)) };
+            for library in listed {
+                let field = |name| library.field(name).and_then(Reply::bytes).unwrap_or_default();
+                libraries.insert(field("library_name").escape_ascii().to_string(), field("library_code").to_vec());
+            }
+        }
+        Ok(Self(Some(libraries)))
+    }
+
+    /// The loss of an export into a file.
+    pub(super) fn missing_in_file(&self) -> Option<Finding> {
+        let Some(libraries) = &self.0 else { return Some(unlisted()) };
+        let names = Vec::from_iter(libraries.keys().map(String::as_str)).join(", ");
+        let advice = "`kvs-client redis FUNCTION LIST WITHCODE` prints them, and `kvs-client backup` has them";
+        let text = format!("the functions of these libraries were not exported: {names}; {advice}");
+        (!libraries.is_empty()).then_some((Loss::Functions, text))
+    }
+
+    /// Loads the libraries into Redis, in place of those of the same names. Returns a loss for each refusal.
+    pub(super) async fn copy(&self, redis: &mut Redis) -> Result<Vec<Finding>, Error> {
+        let Some(libraries) = &self.0 else { return Ok(vec![unlisted()]) };
+        let mut found = Vec::new();
+        for (name, code) in libraries {
+            let replies = redis.all(&[vec![b"FUNCTION", b"LOAD", b"REPLACE", code]]).await?;
+            if let Some(refusal) = replies.iter().find_map(Reply::error) {
+                let advice = "functions need Redis 7, and a user that may load them";
+                found.push((Loss::Functions, format!("the library {name} was not copied ({refusal}); {advice}")));
+            }
+        }
+        Ok(found)
     }
 }
 
-async fn libraries(store: &mut StoreEndpoint) -> Result<Vec<String>, Error> {
-    if !store.has_command(b"FCALL").await? {
-        return Ok(Vec::new());
-    }
-    let mut names = Vec::new();
-    for reply in store.send_to_all(vec![b"FUNCTION".into(), b"LIST".into()]).await? {
-        let listed = reply.into_array().ok_or_else(|| Error::Data("FUNCTION LIST was refused".into()))?;
-        let found = listed.iter().filter_map(|library| library.field("library_name").and_then(Reply::bytes));
-        names.extend(found.map(|name| name.escape_ascii().to_string()));
-    }
-    names.sort_unstable();
-    names.dedup();
-    Ok(names)
+fn unlisted() -> Finding {
+    (Loss::Unchecked, "the store did not say whether it has functions; `kvs-client backup` has them".to_owned())
 }

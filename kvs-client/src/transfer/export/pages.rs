@@ -8,11 +8,13 @@
 use kvs_objects::selection::Selection;
 use kvs_protocol::{Entry, ErrorCode};
 
+use crate::arguments::Loss;
 use crate::connection::databases;
 use crate::connection::scan::{Scan, SeenStrings};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::transfer::collection::{ExpiryForm, Part, Reader, StoreEndpoint};
+use crate::transfer::losses::Finding;
 
 /// The place at which an export continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,9 +134,9 @@ impl Pages {
         Some(Cursor { database: self.databases[self.current], is_in_collections: self.is_in_collections, page })
     }
 
-    /// Warnings about the collections that were read.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        self.reader.as_ref().map(Reader::warnings).unwrap_or_default()
+    /// The loss in the collections that were read.
+    pub(super) fn loss(&self) -> Option<Finding> {
+        Some((Loss::Writes, self.reader.as_ref()?.shifted_lists()?))
     }
 
     /// Continues at the cursor of an earlier run.
@@ -149,11 +151,6 @@ impl Pages {
             self.begin_collections();
         }
         self.scan.seek(&page);
-    }
-
-    /// Starts again at the first page.
-    pub(super) fn rewind(&mut self) {
-        self.begin(0);
     }
 
     /// If an error of [`next`](Self::next) means that the export must start again, returns the cause.

@@ -13,6 +13,18 @@ use crate::error::{Error, cannot_write};
 use crate::output::print_info;
 use crate::transfer::files::{self, rename_new, with_suffix};
 use crate::transfer::resume::Checkpoint;
+use crate::transfer::write_mark::WriteMark;
+
+/// What a checkpoint records about the data in the file.
+pub(super) struct Written {
+    pub(super) keys: u64,
+    /// The start of the next page.
+    pub(super) cursor: Cursor,
+    /// The writes of the store before the first page.
+    pub(super) mark: Option<WriteMark>,
+    /// The number of keys that have lost their expiry.
+    pub(super) expiring: u64,
+}
 
 /// The file of an export in progress, locked against other exports.
 pub(super) struct PartialFile {
@@ -39,21 +51,18 @@ impl PartialFile {
         Ok(Self { file, partial, path: path.to_owned(), checkpoint: None })
     }
 
-    /// Truncates the file to the length that the checkpoint records. Returns the number of keys that the file still
-    /// holds, and the cursor of the next page.
-    pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<Cursor>), Error> {
+    /// Truncates the file to the length that the checkpoint records. Returns `None` if the export must start again.
+    pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<Option<Written>, Error> {
         let state = self.checkpoint.insert(checkpoint).state.clone();
         let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
-        if state.bytes == 0 || length < state.bytes {
-            return self.restart().map(|()| (0, None));
-        }
+        let Some(page) = state.cursor.filter(|_| (1..=length).contains(&state.bytes)) else {
+            return self.restart().map(|()| None);
+        };
+
         print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
-        let cursor = state.cursor.map(|page| Cursor {
-            database: state.database.unwrap_or(0),
-            is_in_collections: state.collections,
-            page,
-        });
-        self.truncate(state.bytes).map(|()| (state.lines, cursor))
+        self.truncate(state.bytes)?;
+        let cursor = Cursor { database: state.database.unwrap_or(0), is_in_collections: state.collections, page };
+        Ok(Some(Written { keys: state.lines, cursor, mark: state.mark, expiring: state.expiring }))
     }
 
     /// Empties the file and deletes its checkpoint.
@@ -70,17 +79,21 @@ impl PartialFile {
         truncated.map(|_| ()).map_err(|error| self.failed(&error))
     }
 
-    /// Appends a page, and writes the checkpoint if one is due. `keys` is the number of keys in the file, including
-    /// this page. `cursor` is the start of the next page.
-    pub(super) fn append(&mut self, page: &[u8], keys: u64, cursor: Option<Cursor>) -> Result<(), Error> {
+    /// Appends a page, and writes the checkpoint if one is due. `written` includes this page, and is `None` where an
+    /// export can't resume.
+    pub(super) fn append(&mut self, page: &[u8], written: Option<Written>) -> Result<(), Error> {
         self.file.write_all(page).map_err(|error| self.failed(&error))?;
         let checkpoint = self.checkpoint.as_mut().filter(|checkpoint| checkpoint.is_due());
-        let (Some(checkpoint), Some(cursor)) = (checkpoint, cursor) else { return Ok(()) };
+        let (Some(checkpoint), Some(Written { keys, cursor, mark, expiring })) = (checkpoint, written) else {
+            return Ok(());
+        };
         let bytes = self.file.sync_data().and_then(|()| self.file.stream_position());
         checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
         (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.page));
         checkpoint.state.database = Some(cursor.database).filter(|database| *database != 0);
         checkpoint.state.collections = cursor.is_in_collections;
+        checkpoint.state.mark = mark;
+        checkpoint.state.expiring = expiring;
         checkpoint.write()
     }
 

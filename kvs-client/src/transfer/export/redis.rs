@@ -1,9 +1,7 @@
 //! `export --to-redis`: copies the keys of a store into a running Redis or Valkey server.
 //!
-//! Usually Redis still has the data from before the move. A string there that the store lacks was probably deleted in
-//! the store, and would come back. So the export refuses such *extra* strings, unless the user decides about them.
-//!
-//! An extra collection only causes a warning, because it may never have been copied into the store.
+//! Usually Redis still has the data from before the move. A key there that the store lacks was probably deleted in
+//! the store, and would come back. So the export refuses such *extra* keys, unless the user decides about them.
 //!
 //! Invariants: a key and its expiry are written in one step. Only `--delete-extra` deletes a string or replaces a key of
 //! another type, and only `--delete-extra-collections` deletes a collection. A refusal comes before the first write. Two
@@ -14,9 +12,9 @@ use std::time::UNIX_EPOCH;
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{Entry, ErrorCode, Expiry};
 
-use super::held_jobs;
 use super::pages::{Page, Pages};
-use crate::arguments::{ExportFlags, ExportLoss};
+use super::source::Source;
+use crate::arguments::{ExportFlags, Loss};
 use crate::connection::databases;
 use crate::connection::redis::{Info, KeyScan, Redis, RedisAddress, Reply};
 use crate::connection::shards::Router;
@@ -26,6 +24,7 @@ use crate::output::{Output, print_info};
 use crate::transfer::collection::{
     Endpoint as _, ExpiryForm, Kind, Part, StoreEndpoint, Writer, change_field_times, for_each_key,
 };
+use crate::transfer::losses::{self, ExtraKeys, Finding};
 use crate::transfer::progress::Progress;
 
 /// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
@@ -54,9 +53,9 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<(), Error> {
     let (address, prefix) = (RedisAddress::parse(url)?, flags.prefix.as_encoded_bytes());
-    let mut pages = Pages::open(session, chosen, prefix.to_vec(), Some(ExpiryForm::TimeLeft)).await?;
+    let mut source = Source::open(session, chosen, flags, Some(ExpiryForm::TimeLeft)).await?;
+    let pages = &mut source.pages;
     let route = single_route(chosen, address.database, pages.databases())?;
-    let held = held_jobs::warnings(session, pages.databases(), flags).await?;
     let mut redis = Redis::open(&address, &flags.redis, session.timeout).await?;
     let routes = match route {
         Some(route) => vec![route],
@@ -64,19 +63,21 @@ pub(super) async fn run(
     };
     let mut target =
         Target { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None, lost_times: 0 };
-    let extra_collections = target.check(flags).await?;
+    let mut found = target.check(flags).await?;
     target.check_field_times(&flags.accept_loss).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
-    let result = target.copy(&mut pages, &mut progress, &flags.accept_loss).await;
+    let result = target.copy(pages, &mut progress, &flags.accept_loss).await;
     progress.finish();
     if let Some((database, key)) = target.staged.take().filter(|_| result.is_err()) {
         // The incomplete copy would take the memory of Redis until it expires.
         let _ = for_each_key(&mut target.redis, database, b"UNLINK", &[key]).await;
     }
     result?;
-    pages.warnings().iter().chain(&held).for_each(|warning| print_info(warning));
+
+    found.extend(source.libraries.copy(&mut target.redis).await?);
     if target.lost_times > 0 {
-        print_info(&format!("{} fields of hashes have lost their expiry, and stay in Redis", target.lost_times));
+        let text = format!("{} fields of hashes have lost their expiry, and stay in Redis", target.lost_times);
+        found.push((Loss::FieldExpiry, text));
     }
     if flags.delete_extra {
         let deleted = target.delete(|found| found.strings).await?;
@@ -85,13 +86,10 @@ pub(super) async fn run(
     if flags.delete_extra_collections {
         let deleted = target.delete(|found| found.collections).await?;
         print_info(&format!("{deleted} collections were deleted in Redis, because the store does not have them"));
-    } else if !extra_collections.is_empty() && !flags.keep_extra {
-        print_info(&format!(
-            "Redis keeps collections that the store does not have ({}); if the application emptied them, such as a \
-             queue whose jobs are done, export again with --delete-extra-collections",
-            extra_collections.join("; ")
-        ));
     }
+
+    found.extend(source.losses(session).await);
+    losses::conclude("the keys are in Redis, but are not a whole copy", &flags.accept_loss, found)?;
     progress.report(output)
 }
 
@@ -142,25 +140,28 @@ struct Differences {
     retyped: Vec<(Vec<u8>, &'static str)>,
 }
 
-/// The number of extra keys in a database, and the first of them.
-#[derive(Default)]
-struct Extra(usize, Option<String>);
-
-impl Extra {
-    fn add(&mut self, keys: &[Vec<u8>]) {
-        self.0 += keys.len();
-        self.1 = self.1.take().or_else(|| keys.first().map(|key| excerpt(key)));
+/// The extra keys for which the flags have no decision. Each list has a description for each database.
+fn undecided(flags: &ExportFlags, strings: &[String], collections: &[String]) -> Vec<Finding> {
+    let kinds = [
+        ("strings", strings, "--delete-extra", flags.delete_extra),
+        ("collections", collections, "--delete-extra-collections", flags.delete_extra_collections),
+    ];
+    let mut found = Vec::new();
+    for (kind, keys, flag, deletes) in kinds {
+        if !keys.is_empty() && !deletes && !flags.keep_extra {
+            let cause = format!("Redis has {kind} that the store does not have ({})", keys.join("; "));
+            let advice = "if they belong to another application, add --keep-extra, or leave them out with --prefix or \
+                          a database in the address";
+            found.push((Loss::ExtraKeys, format!("{cause}; if the application deleted them, add {flag}; {advice}")));
+        }
     }
-
-    fn describe(self, database: u32) -> Option<String> {
-        self.1.map(|key| format!("{} in database {database}, such as '{key}'", self.0))
-    }
+    found
 }
 
 impl Target<'_> {
-    /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns a
-    /// description of the extra collections of each database.
-    async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<String>, Error> {
+    /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns the
+    /// accepted losses.
+    async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<Finding>, Error> {
         let (mut found, mut found_collections, mut stored_keys) = (Vec::new(), Vec::new(), 0);
         for route in self.routes.clone() {
             self.redis.select(route.to).await?;
@@ -174,7 +175,7 @@ impl Target<'_> {
                 error => error,
             })?;
             let (mut scan, mut strings, mut collections) =
-                (KeyScan::new(route.to, self.prefix), Extra::default(), Extra::default());
+                (KeyScan::new(route.to, self.prefix), ExtraKeys::default(), ExtraKeys::default());
             while let Some(differences) = self.compare_page(&mut scan, route).await? {
                 if let Some((key, kind)) = differences.retyped.first().filter(|_| !flags.delete_extra) {
                     return Err(Error::Data(format!(
@@ -190,26 +191,21 @@ impl Target<'_> {
             found.extend(strings.describe(route.to));
             found_collections.extend(collections.describe(route.to));
         }
-        let would_delete =
-            !found.is_empty() && !flags.keep_extra || !found_collections.is_empty() && flags.delete_extra_collections;
-        if stored_keys == 0 && would_delete {
+
+        let kept = undecided(flags, &found, &found_collections);
+        let accepted = losses::accept(&flags.accept_loss, kept.clone());
+        let deletes_strings = flags.delete_extra && !found.is_empty();
+        let deletes_collections = flags.delete_extra_collections && !found_collections.is_empty();
+        if stored_keys == 0 && (deletes_strings || deletes_collections || accepted.is_err()) {
             let cause = "nothing was changed: the store has no keys, so those of Redis may be the only copy";
             return Err(Error::Data(format!("{cause}; check the store's address and --db, or delete them yourself")));
         }
-        if found.is_empty() || flags.keep_extra || flags.delete_extra {
-            return Ok(found_collections);
-        }
-        Err(Error::Data(format!(
-            "nothing was copied: Redis has strings that the store does not have ({}); if the application deleted \
-             them, add --delete-extra; if they belong to another application, add --keep-extra, or leave them out \
-             with --prefix or a database in the address",
-            found.join("; ")
-        )))
+        accepted.map(|_| kept).map_err(|error| Error::Condition(format!("nothing was copied: {error}")))
     }
 
     /// Refuses an older Redis before the first write, if the store's sample of its keys has a field that expires.
-    async fn check_field_times(&mut self, accepted: &[ExportLoss]) -> Result<(), Error> {
-        if !self.prefix.is_empty() || accepted.contains(&ExportLoss::FieldExpiry) {
+    async fn check_field_times(&mut self, accepted: &[Loss]) -> Result<(), Error> {
+        if !self.prefix.is_empty() || accepted.contains(&Loss::FieldExpiry) {
             return Ok(());
         }
         let shards = self.store.send_to_all(vec![b"INFO".to_vec(), b"keyspace".to_vec()]).await?;
@@ -221,13 +217,13 @@ impl Target<'_> {
     }
 
     /// Removes the times of fields for an older Redis, if the user has accepted that.
-    async fn fit_field_times(&mut self, parts: &mut [Part], accepted: &[ExportLoss]) -> Result<(), Error> {
+    async fn fit_field_times(&mut self, parts: &mut [Part], accepted: &[Loss]) -> Result<(), Error> {
         if self.redis.has_field_times().await? {
             return Ok(());
         }
         for part in parts {
             self.lost_times += change_field_times(part, |expiry| *expiry = Expiry::Never);
-            if self.lost_times > 0 && !accepted.contains(&ExportLoss::FieldExpiry) {
+            if self.lost_times > 0 && !accepted.contains(&Loss::FieldExpiry) {
                 let key = excerpt(&part.key);
                 return Err(Error::Condition(format!("the copy is incomplete: '{key}' {NEEDS_FIELD_TIMES}")));
             }
@@ -236,8 +232,8 @@ impl Target<'_> {
     }
 
     /// Writes all pages into Redis.
-    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, accepted: &[ExportLoss]) -> Result<(), Error> {
-        let may_evict = accepted.contains(&ExportLoss::Evicted);
+    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, accepted: &[Loss]) -> Result<(), Error> {
+        let may_evict = accepted.contains(&Loss::Evicted);
         loop {
             let (database, mut page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,

@@ -9,7 +9,7 @@
 //! The encoding of a row applies to both key and value. An empty encoding means `text`, which is UTF-8. `escaped` is
 //! text from which one leading apostrophe is removed.
 //!
-//! Invariants: empty rows are skipped. A row that can be read in two ways is an error or causes a notice. The crate
+//! Invariants: empty rows and repetitions of the header are skipped. A row that can be read in two ways is an error or causes a notice. The crate
 //! `csv` can't read the rows, because it accepts text after a closing quote, which is the only sign of a stray quote.
 
 mod header;
@@ -22,12 +22,13 @@ use kvs_protocol::Expiry;
 use kvs_protocol::limits::DATABASES;
 use memchr::{memchr, memchr2, memchr3};
 
+use super::losses::Remarks;
 use super::queue::Entry;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::input::{Lines, MAX_LINE_BYTES};
 
-use header::Header;
+use header::{Header, is_header};
 
 /// The maximum number of fields in a row, which is the width of an Excel sheet.
 const MAX_FIELDS: usize = 16_384;
@@ -41,12 +42,14 @@ pub(super) struct Rows {
     spaces: Option<String>,
     /// The notice for the first key or value that may have swallowed rows.
     swallowed: Option<String>,
+    /// The notice for the first repetition of the header.
+    repeated: Option<String>,
 }
 
 impl Rows {
     /// Reads the header. Returns `None` if the input is empty.
     pub(super) async fn open(lines: &mut Lines) -> Result<Option<Self>, Error> {
-        Ok(Header::read(lines).await?.map(|header| Self { header, spaces: None, swallowed: None }))
+        Ok(Header::read(lines).await?.map(|header| Self { header, spaces: None, swallowed: None, repeated: None }))
     }
 
     /// Returns the next entry and its line number; `None` at the end of the input.
@@ -59,7 +62,13 @@ impl Rows {
                     return Err(lines.error(&format!("more than {MAX_FIELDS} fields; check the line ends")));
                 }
             }
-            if !fields.iter().all(|field| is_blank(field)) {
+            if self.header.is_repeated_in(&fields) {
+                self.repeated.get_or_insert_with(|| format!("repeated headers were skipped, first on line {number}"));
+            } else if is_header(&fields) && !is_row_of_export(&self.header, &fields) {
+                return Err(
+                    lines.error("this is a second header, with other columns; import the joined files one by one")
+                );
+            } else if !fields.iter().all(|field| is_blank(field)) {
                 let entry = entry(&self.header, fields).map_err(|cause| lines.error(&cause))?;
                 return Ok(Some((number, entry)));
             }
@@ -67,9 +76,10 @@ impl Rows {
         Ok(None)
     }
 
-    /// Messages about text that was skipped, or that may have been meant otherwise.
-    pub(super) fn notices(self) -> Vec<String> {
-        self.header.notices.into_iter().chain(self.spaces).chain(self.swallowed).collect()
+    pub(super) fn remarks(self) -> Remarks {
+        let losses = Vec::from_iter(self.header.lost_expiry());
+        let notices = self.header.notices.into_iter().chain(self.spaces).chain(self.swallowed).chain(self.repeated);
+        Remarks { notices: notices.collect(), losses }
     }
 
     /// Appends the next field of the row on line `number` to `fields`. Returns whether the row has more fields.
@@ -125,6 +135,11 @@ async fn read_quoted(lines: &mut Lines) -> Result<Vec<u8>, Error> {
 /// Whether a quoted field looks like the rows between two stray quotes.
 fn may_hold_rows(field: &[u8], separator: u8) -> bool {
     memchr2(b'\r', b'\n', field).is_some_and(|end| field[end..].contains(&separator))
+}
+
+/// Whether a row is an entry that `export` has written, even if its key is `key` and its value is `value`.
+fn is_row_of_export(header: &Header, fields: &[Vec<u8>]) -> bool {
+    header.is_of_export && fields.get(2).is_some_and(|encoding| matches!(&encoding[..], b"" | b"text"))
 }
 
 fn is_blank(field: &[u8]) -> bool {
@@ -198,7 +213,7 @@ mod tests {
         while let Some((_, Entry { key, value, .. })) = rows.next(&mut lines).await? {
             found.push(format!("{}={}", key.escape_ascii(), value.escape_ascii()));
         }
-        Ok((found, rows.notices().join("\n")))
+        Ok((found, rows.remarks().notices.join("\n")))
     }
 
     #[tokio::test]

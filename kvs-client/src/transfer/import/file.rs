@@ -10,6 +10,7 @@ use kvs_protocol::Expiry;
 
 use super::csv::Rows;
 use super::json::{Objects, Record};
+use super::losses::Remarks;
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::FileFormat;
 use crate::error::Error;
@@ -58,8 +59,8 @@ impl FileSource {
         self.lines.progress()
     }
 
-    /// Adds all entries to the queue. Returns messages about skipped entries and doubtful text.
-    pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
+    /// Adds all entries to the queue.
+    pub(super) async fn read(mut self, queue: Queue) -> Result<Remarks, Error> {
         let (mut expired, mut held): (u64, Option<(Line, Origin)>) = (0, None);
         // Whether the held line belongs to a collection that had expired at its first line.
         let mut is_skipped = false;
@@ -93,9 +94,11 @@ impl FileSource {
                 }
             }
         }
-        let mut notices = if let Some(Parser::Csv(rows)) = self.parser { rows.notices() } else { Vec::new() };
-        notices.extend((expired > 0).then(|| format!("{expired} entries were skipped, because they have expired")));
-        Ok(notices)
+        let mut remarks = if let Some(Parser::Csv(rows)) = self.parser { rows.remarks() } else { Remarks::default() };
+        remarks
+            .notices
+            .extend((expired > 0).then(|| format!("{expired} entries were skipped, because they have expired")));
+        Ok(remarks)
     }
 
     /// Returns the next entry and its line number; `None` at the end of the input.

@@ -6,7 +6,7 @@
 //! * the command succeeds only if Redis is the same primary as at the start, has had no write for the quiet time, and
 //!   the user has accepted each loss. It fails as early as it can, so that the application is not stopped in vain;
 //! * without `--delete-extra`, it begins only on a store without such keys. So a second run can't undo the writes of an
-//!   application that has moved.
+//!   application that has moved. `--delete-extra` covers several databases only with `--all-databases`.
 
 mod changes;
 mod lag;
@@ -17,11 +17,10 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 use super::functions::Functions;
-use super::losses::{self, Finding};
 use super::redis::RedisSource;
 use super::storer::Storer;
 use crate::arguments::{ImportFlags, Loss};
-use crate::connection::redis::{Info, RedisAddress};
+use crate::connection::redis::Info;
 use crate::connection::retry::Retry;
 use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
@@ -30,6 +29,7 @@ use crate::escape::excerpt;
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
 use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::losses::{self, Finding};
 use crate::transfer::progress::Progress;
 
 use changes::Changes;
@@ -45,13 +45,13 @@ const QUIET_ATTEMPTS: usize = 3;
 
 struct Follower<'a> {
     flags: &'a ImportFlags,
-    /// Whether the user has chosen a part of Redis, with a prefix or a database in the address.
+    /// Whether the user has chosen a part of Redis, with a prefix or a database.
     is_partial: bool,
     signals: DeferredSignals,
     mirror: Mirror<'a>,
     functions: Functions,
-    /// A message for each library that was not copied.
-    refused_functions: Vec<String>,
+    /// A loss for each library that was not copied.
+    refused_functions: Vec<Finding>,
     /// The state of Redis at the beginning of the last pass.
     info: Info,
     /// Whether a pass has ended since the last broken connection.
@@ -79,11 +79,11 @@ pub(super) async fn run(
     let (mut store, lag) = (StoreEndpoint::new(session), Lag::new(flags.redis.quiet_time));
     let mut source = RedisSource::open(session, chosen, url, flags, &mut store).await?;
     source.check_whole().await?;
-    check_replaceable(session, &mut source, flags.redis.delete_extra).await?;
+    check_replaceable(session, &mut source, flags).await?;
     let storer = Storer::new(session, flags, Progress::new("imported", 0, source.total));
     let mut follower = Follower {
         flags,
-        is_partial: !source.prefix.is_empty() || RedisAddress::parse(url)?.database.is_some(),
+        is_partial: !source.prefix.is_empty() || !source.has_all_databases(),
         info: source.check().await?,
         signals: DeferredSignals::begin(),
         mirror: Mirror { session, source, storer, store },
@@ -110,13 +110,21 @@ pub(super) async fn run(
 }
 
 /// Checks that the keys of the store may be replaced with those of Redis.
-async fn check_replaceable(session: &mut Router, source: &mut RedisSource, delete_extra: bool) -> Result<(), Error> {
-    let advice = match delete_extra {
-        false => "--follow would replace or delete them; if no application uses them, add --delete-extra",
-        true if source.has_keys().await? => return Ok(()),
-        true => "Redis has none, so they may be the only copy; check the address, or delete them yourself",
-    };
+async fn check_replaceable(session: &mut Router, source: &mut RedisSource, flags: &ImportFlags) -> Result<(), Error> {
+    let has_source = flags.redis.delete_extra && source.has_keys().await?;
     for (_, to) in source.routes_with_keys(session).await? {
+        let is_named = to == 0 || flags.redis.all_databases || !source.has_all_databases();
+        let advice = if !is_named {
+            "--follow would replace or delete them; choose one database, as in redis://HOST:PORT/0, or if no \
+             application uses them, add --all-databases and --delete-extra"
+        } else if !flags.redis.delete_extra {
+            "--follow would replace or delete them; if no application uses them, add --delete-extra"
+        } else if !has_source {
+            "Redis has none, so they may be the only copy; check the address, or delete them yourself"
+        } else {
+            continue;
+        };
+
         let mut scan = Scan::new(to, source.prefix.clone(), false);
         while let Some(page) = scan.next_page(session, 1).await? {
             let Some(entry) = page.first() else { continue };
@@ -163,7 +171,6 @@ impl Follower<'_> {
     async fn follow(&mut self) -> Result<Vec<String>, Error> {
         let (source, limit) = (&mut self.mirror.source, self.mirror.session.timeout);
         let mut changes = Changes::subscribe(source.redis.another().await?, &source.prefix, limit).await?;
-        source.take_notices().iter().for_each(|notice| print_info(notice));
         self.copy_functions().await?;
         self.signals.interruptible(self.mirror.all()).await?;
         self.mirror.storer.progress.hide();
@@ -266,25 +273,20 @@ impl Follower<'_> {
 
     /// A database of Redis that has keys, and is not copied.
     async fn other_database(&mut self) -> Result<Option<u32>, Error> {
-        if self.flags.redis.all_databases {
-            return Ok(None);
-        }
         let routes = self.mirror.source.known_routes().await?;
         Ok(self.info.databases().into_iter().find(|database| routes.iter().all(|(from, _)| from != database)))
     }
 
     /// Fails unless the user has accepted each loss so far, and a `further` one. Returns their descriptions.
     async fn check_losses(&mut self, further: Option<Finding>) -> Result<Vec<String>, Error> {
-        if let Some(database) = self.other_database().await?.filter(|_| !self.is_partial) {
-            let advice = "add --all-databases, or choose one database, as in redis://HOST:PORT/0";
-            return Err(Error::Condition(format!("database {database} of Redis has keys too; {advice}")));
-        }
         let text = "the store has evicted keys of its cache, so its copies can't be checked";
         let mut found = Vec::from_iter(self.mirror.has_evicted().await?.then(|| (Loss::Evicted, text.to_owned())));
         let source = &mut self.mirror.source;
+        // This finds a new database that a store can't hold.
+        source.known_routes().await?;
         found.extend(source.lost_keys());
         found.extend(source.lost_field_times(&self.info).await?);
-        found.extend(self.refused_functions.iter().map(|text| (Loss::Functions, text.clone())));
+        found.extend(self.refused_functions.iter().cloned());
         if !source.redis.has_identity() || self.info.writes().and(self.info.field("evicted_keys")).is_none() {
             let text =
                 "failovers, evictions and writes can't be ruled out, because Redis refuses INFO or omits them there";

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::arguments::ImportFlags;
+use crate::arguments::{ImportFlags, Loss};
 use crate::connection::redis::{Redis, Reply};
 use crate::error::Error;
 use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::losses::Finding;
 
 pub(super) struct Functions {
     is_wanted: bool,
@@ -21,30 +22,35 @@ impl Functions {
         Self { is_wanted: flags.redis.prefix.is_empty(), replaces: !flags.if_missing, loaded: BTreeSet::new() }
     }
 
-    /// Copies the libraries, in place of those of an earlier call. Returns a message for each one that was refused.
-    pub(super) async fn copy(&mut self, redis: &mut Redis, store: &mut StoreEndpoint) -> Result<Vec<String>, Error> {
+    /// Copies the libraries, in place of those of an earlier call. Returns a loss for each one that was refused.
+    pub(super) async fn copy(&mut self, redis: &mut Redis, store: &mut StoreEndpoint) -> Result<Vec<Finding>, Error> {
         if !self.is_wanted {
             return Ok(Vec::new());
         }
         let listed = redis.all(&[vec![b"FUNCTION", b"LIST", b"WITHCODE"]]).await?.pop().and_then(Reply::into_array);
         if listed.is_none() && redis.info().await?.number("number_of_libraries") > 0 {
-            return Ok(vec!["functions were not copied, because Redis refuses FUNCTION LIST".to_owned()]);
+            let text = "functions were not copied, because Redis refuses FUNCTION LIST; permit that command";
+            return Ok(vec![(Loss::Functions, text.to_owned())]);
         }
         for name in &self.loaded {
             store.send_to_all(vec![b"FUNCTION".into(), b"DELETE".into(), name.clone()]).await?;
         }
         self.loaded.clear();
-        let mut messages = Vec::new();
+        let mut found = Vec::new();
         for library in listed.unwrap_or_default() {
             let field = |name| library.field(name).and_then(Reply::bytes).unwrap_or_default();
             let words = [&b"FUNCTION"[..], b"LOAD"].into_iter().chain(self.replaces.then_some(&b"REPLACE"[..]));
             let replies = store.send_to_all(words.chain([field("library_code")]).map(Vec::from).collect()).await?;
             let name = field("library_name");
-            match replies.iter().find_map(Reply::error) {
-                Some(text) => messages.push(format!("the library {} was not copied: {text}", name.escape_ascii())),
+            let is_kept = |text: &&str| text.starts_with("ERR Library") && text.ends_with("already exists");
+            match replies.iter().filter_map(Reply::error).find(|text| !is_kept(text)) {
+                Some(text) => {
+                    let name = name.escape_ascii();
+                    found.push((Loss::Functions, format!("the library {name} was not copied: {text}")));
+                }
                 None => self.loaded.extend([name.to_vec()]),
             }
         }
-        Ok(messages)
+        Ok(found)
     }
 }

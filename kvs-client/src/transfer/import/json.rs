@@ -15,6 +15,7 @@ use kvs_protocol::Expiry;
 use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
 use kvs_protocol::secrets::without_input;
 use memchr::memchr3;
+use serde_json::Value;
 
 use super::queue::Entry;
 use crate::error::Error;
@@ -23,6 +24,8 @@ use crate::transfer::collection::line::Line;
 
 /// The end of most error messages.
 const EXPECTED: &str = r#"expected an object such as {"key":"..","value":".."}"#;
+/// The error for text in another encoding.
+const NOT_UTF_8: &str = "the text is not UTF-8; save the file as UTF-8, or convert it (`iconv -f cp1252 -t utf-8`)";
 
 /// The content of one object.
 pub(super) enum Record {
@@ -105,16 +108,22 @@ async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Er
 }
 
 fn parse_record(object: &[u8]) -> Result<Record, String> {
-    parse(object).map(Record::String).or_else(|cause| match Line::decode(object) {
+    let record = parse(object).map(Record::String).or_else(|cause| match Line::decode(object) {
         Some(line) => line.map(Record::Collection),
         None => Err(cause),
-    })
+    });
+    record.map_err(|cause| if str::from_utf8(object).is_ok() { cause } else { NOT_UTF_8.to_owned() })
 }
 
 fn parse(object: &[u8]) -> Result<Entry, String> {
     let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
-        let advice = if cause.starts_with("unknown field") {
+        let advice = if has_null_value(object) {
+            "the value must be a string; drop such entries with \
+             `jq -c 'arrays[] // . | if has(\"value\") then select(.value != null) else . end'`"
+        } else if cause.starts_with("invalid type: null") {
+            "remove the fields that are null with `jq -c 'arrays[] // . | del(.[] | nulls)'`"
+        } else if cause.starts_with("unknown field") {
             "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
              or convert a map of keys with `jq -c 'to_entries[]'`"
         } else if cause.starts_with("invalid type") && !cause.contains("`db`") {
@@ -127,6 +136,10 @@ fn parse(object: &[u8]) -> Result<Entry, String> {
     })?;
     let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
     Ok(Entry { database: database.unwrap_or(0), key: entry.key, value: entry.value.unwrap_or_default(), expiry })
+}
+
+fn has_null_value(object: &[u8]) -> bool {
+    serde_json::from_slice::<Value>(object).is_ok_and(|object| object.get("value") == Some(&Value::Null))
 }
 
 #[cfg(test)]
@@ -146,6 +159,17 @@ mod tests {
             assert!(parse("4102444800000.0").is_ok() && parse("4.1024448e12").is_ok(), "{fields}");
             assert!(parse("4102444800000.5").is_err() && parse("-1.0").is_err(), "{fields}");
         }
+    }
+
+    #[test]
+    #[ignore = "needs jq"]
+    fn the_advice_for_a_null_value_drops_no_other_entry() {
+        let (null, list) = (r#"{"key":"k","value":null}"#, r#"{"key":"l","type":"list","elements":["a"]}"#);
+        let message = parse(null.as_bytes()).unwrap_err();
+        let command = message.split('`').find(|part| part.starts_with("jq ")).unwrap();
+        let line = format!("echo '{null}{list}' | {command}");
+        let converted = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
+        assert_eq!(String::from_utf8_lossy(&converted).trim(), list, "{line}");
     }
 
     #[test]

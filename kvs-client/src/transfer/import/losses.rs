@@ -1,27 +1,40 @@
-//! Describes what a copy from Redis loses, and fails unless the user has accepted it with `--accept-loss`.
+//! Describes what an import loses.
 
 use std::collections::BTreeMap;
 
-use clap::ValueEnum as _;
+use kvs_protocol::{Answer, Verb};
 
 use crate::arguments::Loss;
 use crate::connection::redis::{Info, Redis};
+use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
+use crate::transfer::collection::StoreEndpoint;
+use crate::transfer::losses::Finding;
 
-/// A loss, and its description.
-pub(super) type Finding = (Loss, String);
+/// What the source of an import reports at its end.
+#[derive(Debug, Default)]
+pub(super) struct Remarks {
+    /// Messages about text and entries that were rightly skipped, or that may have been meant otherwise.
+    pub(super) notices: Vec<String>,
+    pub(super) losses: Vec<Finding>,
+}
 
-/// Returns the descriptions of the losses if all of them are accepted.
-pub(super) fn accept(accepted: &[Loss], found: impl IntoIterator<Item = Finding>) -> Result<Vec<String>, Error> {
-    let (allowed, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|(loss, _)| accepted.contains(loss));
-    if refused.is_empty() {
-        return Ok(allowed.into_iter().map(|(_, text)| text).collect());
+/// The number of keys that the store has evicted from its cache.
+pub(super) async fn store_evictions(session: &mut Router) -> Result<u64, Error> {
+    let may_have_evicted = match session.call(Verb::Info { section: Some("store".to_owned()) }).await? {
+        Answer::Info(info) => info.get("store", "evictionCause").is_some(),
+        _ => false,
+    };
+    if !may_have_evicted && session.map().is_none() {
+        return Ok(0);
     }
-    let name = |loss: Loss| loss.to_possible_value().expect("no value is hidden").get_name().to_owned();
-    let (mut names, texts): (Vec<_>, Vec<_>) = refused.into_iter().map(|(loss, text)| (name(loss), text)).unzip();
-    names.dedup();
-    Err(Error::Condition(format!("{}; fix that, or add --accept-loss {}", texts.join("; "), names.join(","))))
+
+    // The leader runs a transaction, so the number does not depend on the member that is asked.
+    let commands = [vec![b"MULTI".to_vec()], vec![b"INFO".to_vec(), b"stats".to_vec()], vec![b"EXEC".to_vec()]];
+    let shards = StoreEndpoint::new(session).pipeline_to_all(0, &commands).await?;
+    let reports = shards.into_iter().filter_map(|mut replies| replies.pop()?.into_array());
+    Ok(reports.map(|report| Info::of(&report).number("evicted_keys")).sum())
 }
 
 pub(super) fn evicted(redis: &Redis) -> Option<Finding> {
@@ -54,6 +67,7 @@ pub(super) fn keys<'a>(left_out: impl Iterator<Item = (&'a Vec<u8>, &'a String)>
 mod tests {
     use super::*;
     use crate::connection::redis::Reply;
+    use crate::transfer::losses::accept;
 
     #[test]
     fn expiring_fields_count_only_in_the_copied_databases() {

@@ -7,6 +7,7 @@
 
 mod ledger;
 mod routes;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::time::{Instant, UNIX_EPOCH};
@@ -14,7 +15,7 @@ use std::time::{Instant, UNIX_EPOCH};
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::{DATABASES, HIGHEST_MAX_VALUE_BYTES};
 
-use super::losses::{self, Finding};
+use super::losses::{self, Remarks};
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::{ImportFlags, Loss};
 use crate::connection::databases;
@@ -25,14 +26,20 @@ use crate::input::Position;
 use crate::transfer::collection::{
     Endpoint as _, ExpiryForm, Kind, Reader, StoreEndpoint, Strings, change_field_times,
 };
+use crate::transfer::held_jobs;
+use crate::transfer::losses::{Finding, accept};
 
 use ledger::Ledger;
 use routes::Routes;
+use writes::Writes;
 
 /// The keys of a Redis server.
 pub(super) struct RedisSource {
     pub(super) redis: Redis,
     routes: Routes,
+    writes: Writes,
+    /// The number of keys in an RDB file that had expired.
+    expired: u64,
     /// The prefix of the keys to import.
     pub(super) prefix: Vec<u8>,
     /// The ledger of each database of Redis.
@@ -67,17 +74,10 @@ impl RedisSource {
             ));
         }
         let mut redis = Redis::open(&address, &flags.redis.access, session.timeout).await?;
-        let mut routes = match flags.redis.all_databases {
-            true => Routes::all(&mut redis).await?,
-            false => Routes::one(&mut redis, session, (address.database.unwrap_or(0), chosen), flags).await?,
-        };
-        if redis.has_other_primaries().await? {
-            routes.notices.push(format!(
-                "only a part of the keys was copied: {} is one node of a cluster; import from each other primary too",
-                address.address
-            ));
-        }
-        Self::of(session, store, redis, routes, flags).await
+        let named = address.database.filter(|_| !flags.redis.all_databases);
+        let writes = Writes::begin(&mut redis, named.or(chosen.and(Some(0)))).await?;
+        let routes = Routes::of_server(&mut redis, named, chosen, flags).await?;
+        Self::of(session, store, redis, routes, writes, flags).await
     }
 
     /// The keys of the program that has loaded an RDB file.
@@ -88,11 +88,10 @@ impl RedisSource {
         flags: &ImportFlags,
         store: &mut StoreEndpoint,
     ) -> Result<Self, Error> {
-        let mut routes = Routes::of_file(&mut redis, chosen).await?;
-        if let expired @ 1.. = redis.info().await?.number("rdb_last_load_keys_expired") {
-            routes.notices.push(format!("{expired} entries were skipped, because they have expired"));
-        }
-        Self::of(session, store, redis, routes, flags).await
+        let writes = Writes::begin(&mut redis, None).await?;
+        let routes = Routes::of_file(&mut redis, chosen).await?;
+        let expired = redis.info().await?.number("rdb_last_load_keys_expired");
+        Ok(Self { expired, ..Self::of(session, store, redis, routes, writes, flags).await? })
     }
 
     async fn of(
@@ -100,6 +99,7 @@ impl RedisSource {
         store: &mut StoreEndpoint,
         mut redis: Redis,
         routes: Routes,
+        writes: Writes,
         flags: &ImportFlags,
     ) -> Result<Self, Error> {
         let has_collections = store.has_collections().await?;
@@ -126,6 +126,8 @@ impl RedisSource {
         Ok(Self {
             redis,
             routes,
+            writes,
+            expired: 0,
             total,
             prefix,
             ledgers: BTreeMap::new(),
@@ -138,15 +140,24 @@ impl RedisSource {
         })
     }
 
-    /// Adds all keys to the queue. Returns messages about what was not copied.
-    pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
-        for route in self.routes.pairs.clone() {
-            self.read_scan(route, KeyScan::new(route.0, &self.prefix), &queue).await?;
+    /// Adds all keys to the queue. `found` has the losses so far.
+    pub(super) async fn read(mut self, queue: Queue, mut found: Vec<Finding>) -> Result<Remarks, Error> {
+        for route @ (from, _) in self.routes.pairs.clone() {
+            if !self.prefix.is_empty() {
+                found.extend(held_jobs::find(&mut self.redis, from, &self.prefix, held_jobs::OUTSIDE_PREFIX).await?);
+            }
+            self.read_scan(route, KeyScan::new(from, &self.prefix), &queue).await?;
         }
+
         let info = self.check().await?;
-        let mut messages = losses::accept(&self.accepted, self.lost_keys())?;
-        messages.extend(self.lost_field_times(&info).await?.map(|(_, text)| text));
-        Ok([messages, self.reader.warnings(), self.routes.notices].concat())
+        found.extend(self.lost_keys());
+        found.extend(self.lost_field_times(&info).await?);
+        found.extend(self.reader.shifted_lists().map(|text| (Loss::Writes, text)));
+        found.extend(self.writes.loss(&mut self.redis).await?);
+
+        let skipped =
+            (self.expired > 0).then(|| format!("{} entries were skipped, because they have expired", self.expired));
+        Ok(Remarks { notices: Vec::from_iter(skipped), losses: found })
     }
 
     /// Adds the keys of a scan to the queue. A route is a database of Redis, with the one of the store that it goes to.
@@ -209,12 +220,14 @@ impl RedisSource {
         Ok(())
     }
 
-    /// The routes so far. With `--all-databases`, also those of the databases that have keys in Redis now.
+    /// Whether each database goes into its own.
+    pub(super) const fn has_all_databases(&self) -> bool {
+        self.routes.has_all
+    }
+
+    /// The routes so far. If each database goes into its own, also those of the databases that have keys in Redis now.
     pub(super) async fn known_routes(&mut self) -> Result<Vec<(u32, u8)>, Error> {
-        if self.routes.has_all {
-            let found = Routes::all(&mut self.redis).await?.pairs;
-            self.routes.add(found);
-        }
+        self.routes.update(&mut self.redis).await?;
         Ok(self.routes.pairs.clone())
     }
 
@@ -222,7 +235,7 @@ impl RedisSource {
     pub(super) async fn routes_with_keys(&mut self, session: &mut Router) -> Result<Vec<(u32, u8)>, Error> {
         for database in (0..DATABASES).take(if self.routes.has_all { usize::MAX } else { 0 }) {
             if databases::count(session, database).await? > 0 {
-                self.routes.add([(database.into(), database)]);
+                self.routes.add(database);
             }
         }
         self.known_routes().await
@@ -231,7 +244,8 @@ impl RedisSource {
     /// Returns the state of Redis. Fails after a restart, a failover, or an eviction that the user has not accepted.
     pub(super) async fn check(&mut self) -> Result<Info, Error> {
         let info = self.redis.info().await?;
-        losses::accept(&self.accepted, losses::evicted(&self.redis)).map(|_| info)
+        self.writes.observe(&info);
+        accept(&self.accepted, losses::evicted(&self.redis)).map(|_| info)
     }
 
     /// Checks that the server has the newest values of all keys, so that a key that it lacks does not exist.
@@ -268,17 +282,12 @@ impl RedisSource {
         Err(Error::Condition(format!("Redis has keys, but none of the chosen ones; {advice}")))
     }
 
-    /// Messages about what the import leaves behind.
-    pub(super) fn take_notices(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.routes.notices)
-    }
-
-    /// Describes the keys that were left out or evicted.
+    /// Describes the keys and databases that were left out, and the keys that were evicted.
     pub(super) fn lost_keys(&self) -> Vec<Finding> {
         let cause =
             if self.has_collections { "" } else { ", because only strings can be, until the server is upgraded" };
         let left_out = losses::keys(self.ledgers.values().flat_map(|ledger| &ledger.left_out), cause);
-        left_out.into_iter().chain(losses::evicted(&self.redis)).collect()
+        left_out.into_iter().chain(self.routes.losses()).chain(losses::evicted(&self.redis)).collect()
     }
 
     /// Describes the times of fields that an older store can't keep.

@@ -209,7 +209,7 @@ impl OldKeys {
         if let Err(error) = storer.discard_staged().await {
             print_info(&format!("a key that ends with .kvs-client-partial may be left, and expires in a day: {error}"));
         }
-        result?.0.map(|notices| notices.iter().for_each(|notice| print_info(notice)))
+        result?.0.map(|remarks| remarks.notices.iter().for_each(|notice| print_info(notice)))
     }
 }
 

@@ -14,6 +14,8 @@ use crate::error::{Error, is_about_data};
 use crate::escape;
 use crate::input::Position;
 use crate::transfer::collection::{StoreEndpoint, Versions, Writer};
+use crate::transfer::held_jobs;
+use crate::transfer::losses::Finding;
 use crate::transfer::progress::Progress;
 use crate::transfer::resume::Checkpoint;
 
@@ -27,13 +29,24 @@ pub(super) struct Storer {
     store: StoreEndpoint,
     writer: Writer,
     has_asked_for_shards: bool,
+    /// The loss, if the store can't return the held jobs that it has got.
+    pub(super) stranded_jobs: Option<Finding>,
     pub(super) progress: Progress,
 }
 
 impl Storer {
     pub(super) fn new(session: &Router, flags: &ImportFlags, progress: Progress) -> Self {
         let (store, writer) = (StoreEndpoint::new(session), Writer::for_store(flags.if_missing));
-        Self { name: None, checkpoint: None, kept: 0, store, writer, has_asked_for_shards: false, progress }
+        Self {
+            name: None,
+            checkpoint: None,
+            kept: 0,
+            store,
+            writer,
+            has_asked_for_shards: false,
+            stranded_jobs: None,
+            progress,
+        }
     }
 
     /// Names the file from which the entries come.
@@ -130,6 +143,9 @@ impl Storer {
         }
         if !parts.is_empty() {
             self.ask_for_shards(session).await?;
+        }
+        if self.writer.keeps_slots && self.stranded_jobs.is_none() {
+            self.stranded_jobs = parts.iter().find_map(|batched| held_jobs::lost_in_shards(&batched.part));
         }
         self.writer.write(&mut self.store, &routed, written).await
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::losses;
 use super::redis::RedisSource;
 use crate::arguments::ImportFlags;
 use crate::connection::redis::{KeyScan, Reply};
@@ -16,6 +15,7 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
 use crate::transfer::collection::{Digest, KEY_STEPS, StoreEndpoint, difference, digests, for_each_key};
+use crate::transfer::losses;
 use crate::transfer::progress::Progress;
 
 /// Expiry times that differ by less count as equal.
@@ -75,7 +75,6 @@ pub(super) async fn run(
     if progress.keys == 0 {
         source.check_choice().await?;
     }
-    source.take_notices().iter().for_each(|notice| output::print_info(notice));
     let info = source.check().await?;
     let found = source.lost_field_times(&info).await?.into_iter().chain(source.lost_keys());
     losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));

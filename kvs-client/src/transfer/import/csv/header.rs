@@ -5,9 +5,11 @@
 use kvs_protocol::without_byte_order_mark;
 use memchr::memchr2;
 
+use crate::arguments::Loss;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::input::Lines;
+use crate::transfer::losses::Finding;
 
 /// The separators that a header can use.
 const SEPARATORS: [u8; 4] = *b",;\t|";
@@ -15,6 +17,8 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 const MAX_LINES: usize = 20;
 /// The maximum length of those lines together, in bytes.
 const MAX_BYTES: usize = 1024 * 1024;
+/// A longer field is not compared with the names `key` and `value`, in bytes.
+const MAX_NAME_BYTES: usize = 32;
 
 /// The layout of a CSV file.
 pub(super) struct Header {
@@ -32,6 +36,8 @@ pub(super) struct Header {
     pub(super) columns: usize,
     /// Messages about the parts of the file that are not imported.
     pub(super) notices: Vec<String>,
+    /// The name of each column, in lower case.
+    names: Vec<String>,
 }
 
 impl Header {
@@ -87,6 +93,38 @@ impl Header {
             database,
             columns: names.iter().rposition(|name| !name.is_empty())? + 1,
             notices: Vec::from_iter(notice),
+            names,
         }))
     }
+
+    /// Whether a row repeats this header, as in files that were joined.
+    pub(super) fn is_repeated_in(&self, fields: &[Vec<u8>]) -> bool {
+        if !is_header(fields) {
+            return false;
+        }
+        let names = Vec::from_iter(fields.iter().map(|field| name_in(field).to_lowercase()));
+        let Some((named, rest)) = names.split_at_checked(self.columns) else { return false };
+        *named == self.names[..self.columns] && rest.iter().all(String::is_empty)
+    }
+
+    /// The loss, if the name of a column shows that the keys should expire.
+    pub(super) fn lost_expiry(&self) -> Option<Finding> {
+        let is_expiry = |word: &str| word.starts_with("ttl") || word == "pttl" || word.starts_with("expir");
+        let name = self.names.iter().find(|name| name.split(|it: char| !it.is_alphabetic()).any(is_expiry))?;
+        let advice = "import JSON with `expiresAtMs` instead";
+        Some((Loss::Expiry, format!("the keys never expire, because the column '{name}' was ignored; {advice}")))
+    }
+}
+
+/// Whether a row has the names that a header needs.
+pub(super) fn is_header(fields: &[Vec<u8>]) -> bool {
+    let has = |name: &str| {
+        fields.iter().any(|field| field.len() <= MAX_NAME_BYTES && name_in(field).eq_ignore_ascii_case(name))
+    };
+    has("key") && has("value")
+}
+
+/// The name in a field of a header. After a byte order mark, the field still has its quotes.
+fn name_in(field: &[u8]) -> &str {
+    str::from_utf8(without_byte_order_mark(field)).unwrap_or_default().trim().trim_matches('"')
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kvs_protocol::Expected;
 
+use super::super::extra_keys::{EXPIRY_MARGIN_MS, lasting};
 use super::super::queue;
 use super::super::redis::RedisSource;
 use super::super::storer::Storer;
@@ -17,8 +18,6 @@ use crate::transfer::collection::{Endpoint, StoreEndpoint, difference, digests, 
 
 /// The number of keys in a pipeline.
 const PAGE_KEYS: usize = 1000;
-/// A key that Redis lacks counts as expired if its copy expires within this time, in milliseconds.
-const EXPIRY_MARGIN_MS: i64 = 1000;
 
 pub(super) struct Mirror<'a> {
     pub(super) session: &'a mut Router,
@@ -31,7 +30,7 @@ impl Mirror<'_> {
     /// Mirrors all keys.
     pub(super) async fn all(&mut self) -> Result<(), Error> {
         self.source.forget_all();
-        for route @ (from, to) in self.source.routes_with_keys(self.session).await? {
+        for route @ (from, to) in self.source.known_routes().await? {
             let mut stored = Scan::new(to, self.source.prefix.clone(), false);
             while let Some(page) = stored.next_page(self.session, PAGE_KEYS as u64).await? {
                 let keys = page.into_iter().map(|entry| entry.key).collect();
@@ -135,9 +134,7 @@ impl Mirror<'_> {
 
     /// One of these keys that the store has, and that is not about to expire.
     async fn find_lasting(&mut self, to: u8, keys: &[Vec<u8>]) -> Result<Option<Vec<u8>>, Error> {
-        let times = for_each_key(&mut self.store, to.into(), b"PTTL", keys).await?;
-        let index = times.iter().position(|left| matches!(left, Reply::Number(-1 | EXPIRY_MARGIN_MS..)));
-        Ok(index.map(|index| keys[index].clone()))
+        Ok(lasting(&mut self.store, to, keys.to_vec()).await?.into_iter().next())
     }
 
     async fn copy(&mut self, route: (u32, u8), keys: &[Vec<u8>]) -> Result<(), Error> {

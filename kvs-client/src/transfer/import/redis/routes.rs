@@ -1,17 +1,13 @@
 //! Decides which databases of Redis an import reads, and which database of the store receives each.
 //!
-//! Invariant: an import that is refused has stored nothing. Without `--db`, it never replaces a key that may have come
-//! from another database of Redis.
+//! Invariant: a database keeps its number, unless `--db` names another one. So an import never merges two by itself.
 
 use kvs_protocol::limits::DATABASES;
 
-use crate::arguments::ImportFlags;
-use crate::connection::databases;
-use crate::connection::redis::{KeyScan, Redis, Reply};
-use crate::connection::shards::Router;
+use crate::arguments::{ImportFlags, Loss};
+use crate::connection::redis::Redis;
 use crate::error::Error;
-use crate::escape::excerpt;
-use crate::transfer::collection::for_each_key;
+use crate::transfer::losses::Finding;
 
 /// The databases of one import.
 pub(super) struct Routes {
@@ -19,30 +15,37 @@ pub(super) struct Routes {
     pub(super) pairs: Vec<(u32, u8)>,
     /// Whether each database goes into its own.
     pub(super) has_all: bool,
-    /// Messages for the end of the import.
-    pub(super) notices: Vec<String>,
+    /// The databases with keys that should go into their own, but whose numbers a store lacks.
+    left_out: Vec<u32>,
 }
 
 impl Routes {
-    /// Routes each database that has keys into its own.
-    pub(super) async fn all(redis: &mut Redis) -> Result<Self, Error> {
-        let pair = |from| {
-            own_database(from).map(|to| (from, to)).ok_or_else(|| {
-                Error::Data(format!(
-                    "nothing was copied: Redis has keys in database {from}, but a store has the databases 0 to {}; \
-                     copy one database at a time, with --db N --from-redis redis://HOST:PORT/{from}",
-                    DATABASES - 1
+    /// The routes for the database `named` in the address, and the database `chosen` with `--db`.
+    pub(super) async fn of_server(
+        redis: &mut Redis,
+        named: Option<u32>,
+        chosen: Option<u8>,
+        flags: &ImportFlags,
+    ) -> Result<Self, Error> {
+        let usage = |text| Err(Error::Usage(text));
+        match (named, chosen) {
+            (None, None) => Self::all(redis).await,
+            (Some(from), Some(to)) => Ok(Self::one(from, to)),
+            (None, Some(to @ 1..)) if redis.databases().await?.unwrap_or_default().contains(&to.into()) => {
+                usage(format!(
+                    "Redis has keys in database {to}, but the address stands for database 0; name the database of \
+                 Redis, as in redis://HOST:PORT/{to}"
                 ))
-            })
-        };
-        let pairs = redis.all_databases().await?.into_iter().map(pair).collect::<Result<_, _>>()?;
-        Ok(Self { pairs, has_all: true, notices: Vec::new() })
-    }
-
-    pub(super) fn add(&mut self, pairs: impl IntoIterator<Item = (u32, u8)>) {
-        self.pairs.extend(pairs);
-        self.pairs.sort_unstable();
-        self.pairs.dedup();
+            }
+            (None, Some(to)) => Ok(Self::one(0, to)),
+            (Some(from @ 1..), None) if flags.redis.delete_extra => {
+                usage(format!("name the database of the store in which --delete-extra deletes, as in --db {from}"))
+            }
+            (Some(from), None) => match own_database(from) {
+                Some(to) => Ok(Self::one(from, to)),
+                None => usage(format!("a store has no database {from}; choose a free one with --db")),
+            },
+        }
     }
 
     /// Routes each database of an RDB file into its own, or its only database into that of `--db`.
@@ -52,77 +55,58 @@ impl Routes {
             [first, second, ..] => Err(Error::Usage(format!(
                 "--db {to} would merge the databases {first} and {second} of this file; import without --db and KVS_DB"
             ))),
-            ref only => {
-                Ok(Self { pairs: only.iter().map(|from| (*from, to)).collect(), has_all: false, notices: Vec::new() })
-            }
+            [only] => Ok(Self::one(only, to)),
+            [] => Ok(Self::one(0, to)),
         }
     }
 
-    /// Routes the database `from` into the database of `--db`, or else into database 0.
-    pub(super) async fn one(
-        redis: &mut Redis,
-        session: &mut Router,
-        (from, chosen): (u32, Option<u8>),
-        flags: &ImportFlags,
-    ) -> Result<Self, Error> {
-        let mut others = redis.databases().await?.unwrap_or_default();
-        others.retain(|other| *other != from);
-        let mut notices: Vec<String> = others.iter().map(|other| not_copied(*other)).collect();
-        if from != 0 && chosen.is_none() {
-            let own = own_database(from).map_or_else(|| "N".to_owned(), |own| own.to_string());
-            let scan = KeyScan::new(from, flags.redis.prefix.as_encoded_bytes());
-            // A follower begins on an empty store, and a comparison writes nothing.
-            if !(flags.if_missing || flags.redis.follow || flags.redis.verify)
-                && let Some((other, key)) = find_shared_key(redis, session, scan, &others).await?
-            {
-                return Err(Error::Usage(format!(
-                    "nothing was copied: the databases {other} and {from} of Redis both have '{}', and the copy would \
-                     overwrite that key in database 0 of the store; add --db {own} to keep them apart, or --db 0 to \
-                     overwrite it",
-                    excerpt(&key)
-                )));
-            }
-            notices.push(format!(
-                "the keys are in database 0 of the store, where an import overwrites keys of the same name; if the \
-                 application selects {from}, import with --db {own}"
-            ));
+    async fn all(redis: &mut Redis) -> Result<Self, Error> {
+        // A proxy may list no database, although it has keys.
+        let mut routes = Self { has_all: true, ..Self::one(0, 0) };
+        routes.update(redis).await?;
+        Ok(routes)
+    }
+
+    fn one(from: u32, to: u8) -> Self {
+        Self { pairs: vec![(from, to)], has_all: false, left_out: Vec::new() }
+    }
+
+    /// If each database goes into its own, adds those that have keys now.
+    pub(super) async fn update(&mut self, redis: &mut Redis) -> Result<(), Error> {
+        if !self.has_all {
+            return Ok(());
         }
-        Ok(Self { pairs: vec![(from, chosen.unwrap_or(0))], has_all: false, notices })
+
+        self.left_out.clear();
+        for from in redis.all_databases().await? {
+            match own_database(from) {
+                Some(own) => self.add(own),
+                None => self.left_out.push(from),
+            }
+        }
+        Ok(())
+    }
+
+    /// Routes a database into its own.
+    pub(super) fn add(&mut self, database: u8) {
+        let pair = (database.into(), database);
+        if let Err(index) = self.pairs.binary_search(&pair) {
+            self.pairs.insert(index, pair);
+        }
+    }
+
+    /// The loss of each database that is left out.
+    pub(super) fn losses(&self) -> impl Iterator<Item = Finding> {
+        self.left_out.iter().map(|from| {
+            let cause =
+                format!("database {from} was not copied, because a store has the databases 0 to {}", DATABASES - 1);
+            let advice = format!("copy it into a free database N with --db N --from-redis redis://HOST:PORT/{from}");
+            (Loss::Databases, format!("{cause}; {advice}"))
+        })
     }
 }
 
 /// The database of a store that has the same number as a database of Redis.
 fn own_database(number: u32) -> Option<u8> {
     u8::try_from(number).ok().filter(|number| *number < DATABASES)
-}
-
-fn not_copied(database: u32) -> String {
-    let advice = match own_database(database) {
-        Some(_) => "--all-databases copies each database into its own".to_owned(),
-        None => format!("copy it into a free database N with --db N --from-redis redis://HOST:PORT/{database}"),
-    };
-    format!("database {database} has keys too, and was not copied; {advice}")
-}
-
-/// Finds a key of the scan that is also in one of the `others` databases of Redis, and in database 0 of the store.
-async fn find_shared_key(
-    redis: &mut Redis,
-    session: &mut Router,
-    mut scan: KeyScan,
-    others: &[u32],
-) -> Result<Option<(u32, Vec<u8>)>, Error> {
-    if others.is_empty() || databases::count(session, 0).await? == 0 {
-        return Ok(None);
-    }
-    while let Some(keys) = scan.next_page(redis).await? {
-        let is_stored = databases::has_keys(session, 0, &keys).await?;
-        let mut stored: Vec<_> = keys.into_iter().zip(is_stored).filter_map(|(key, is)| is.then_some(key)).collect();
-        for &other in others {
-            let types = for_each_key(redis, other, b"TYPE", &stored).await?;
-            if let Some(index) = types.iter().position(|kind| *kind != Reply::Bytes(b"none".to_vec())) {
-                return Ok(Some((other, stored.swap_remove(index))));
-            }
-        }
-    }
-    Ok(None)
 }
