@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use kvs_engine::{KvsEngine as _, MemoryEngine};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{CountingEngine, Server, connection_of, server_of, server_with};
+use super::{CountingEngine, Server, connection_of, server_of};
 use crate::close_reason::CloseReason;
 use crate::handler::PREFETCHED_REQUESTS;
-use crate::limits::{Limits, MAX_PIPELINE_REQUESTS, SLOW_THREADS, TURN_TIME};
+use crate::limits::{Limits, SLOW_THREADS, TURN_TIME};
 
 /// Serves a client that sends these requests, and returns how many turns other tasks got meanwhile.
 pub(super) async fn turns_of_other_tasks(server: &Server, requests: &str) -> usize {

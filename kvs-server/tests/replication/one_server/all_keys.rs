@@ -40,9 +40,11 @@ fn array(reply: Reply) -> Vec<Reply> {
     items
 }
 
-/// Runs `test` while each of `others` is called again and again, with a connection of its own and the number of the call.
-/// `test` begins after their first calls.
-fn beside(others: &[(SocketAddr, &(dyn Fn(&mut Client, u64) + Sync))], test: impl FnOnce()) {
+/// A request of another client. It gets a connection of its own, and the number of the call.
+type Call<'a> = &'a (dyn Fn(&mut Client, u64) + Sync);
+
+/// Runs `test` while each of `others` is called again and again. `test` begins after their first calls.
+fn beside(others: &[(SocketAddr, Call<'_>)], test: impl FnOnce()) {
     let is_over = AtomicBool::new(false);
     let started = AtomicU64::new(0);
     std::thread::scope(|scope| {
