@@ -28,6 +28,15 @@ pub enum ServerError {
     #[error("{0}")]
     Configuration(String),
 
+    /// A dump has printed all that it can, but is not whole. The user must make a backup, or accept the loss.
+    #[error("{description}; a backup has them; to succeed anyway, add --accept-loss {loss}")]
+    IncompleteDump {
+        /// What is missing.
+        description: String,
+        /// The value of `--accept-loss` for it.
+        loss: String,
+    },
+
     /// The server can't listen on an address. The administrator must stop the program that uses the address, or choose
     /// another address.
     #[error("cannot listen on {addr}: {source}; stop the program that uses this address, or choose another {flag}")]
@@ -159,6 +168,7 @@ impl ServerError {
             Self::Engine(kvs_engine::Error::WrongFolder { .. }) => TerminationCause::WrongEngine,
             Self::NotEmpty { .. }
             | Self::BesideServer { .. }
+            | Self::IncompleteDump { .. }
             | Self::NotWritable(_)
             | Self::Listen { .. }
             | Self::Engine(_)

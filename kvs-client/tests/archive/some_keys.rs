@@ -271,7 +271,9 @@ fn an_export_and_a_dump_name_the_functions_that_they_lack() {
     assert_eq!(Client::connect(server.addr).ask(&["FUNCTION", "LOAD", library]), bulk("billing"));
     assert!(server.lose("export", "functions").contains("were not exported: billing;"));
     server.kill();
-    scene.run("kvs-server dump --data-dir data").assert_notes("", "not in the dump: billing;");
+    let dump = "kvs-server dump --data-dir data";
+    scene.run(dump).assert_fails_naming(1, &["not in the dump: billing;", "--accept-loss functions"]);
+    scene.run(&format!("{dump} --accept-loss functions")).assert_notes("", "not in the dump: billing");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::OnceLock;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use kvs_engine::backup::{GROUP_KEYS, is_of_group};
 use kvs_engine::database::{OWN, split};
 use kvs_engine::dynamic::Store;
@@ -35,10 +35,23 @@ pub struct Dump {
     #[arg(long, conflicts_with = "prefix")]
     salvage: bool,
 
+    /// Succeed in spite of these losses, separated by commas
+    #[arg(long, value_name = "LOSS", value_delimiter = ',')]
+    accept_loss: Vec<Loss>,
+
     /// Print only these keys, without the copies of a move between shards. `kvs-client restore` sets it
     #[arg(long, hide = true, conflicts_with_all = ["prefix", "salvage"])]
     #[arg(value_parser = |text: &str| serde_json::from_str::<Selection>(text))]
     select: Option<Selection>,
+}
+
+/// What a dump may leave out. `kvs-client export` has the same names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Loss {
+    /// The libraries of functions
+    Functions,
+    /// The held jobs of a queue with the prefix
+    HeldJobs,
 }
 
 /// The part of a shard's record that says which keys are its own.
@@ -62,15 +75,30 @@ impl Dump {
             let is_wanted = |database, key: &[u8]| selection.has(database, key) && slots.contains(slot_of(key));
             return print(&*store, &is_wanted, true, None, out);
         }
-        if self.prefix.is_empty() {
-            warn_of_functions(&*store)?;
+        match self.prefix.as_bytes() {
+            [] => print_all(&*store, &self.accept_loss, out),
+            prefix => print_prefix(&*store, prefix, &self.accept_loss, out),
         }
-        print_prefix(&*store, self.prefix.as_bytes(), out)
     }
 }
 
-/// Prints the keys with a prefix, and warns if that leaves out the held jobs of a queue with this prefix.
-fn print_prefix(store: &dyn Store, prefix: &[u8], out: &mut dyn Write) -> Result<Verdict, ServerError> {
+fn print_all(store: &dyn Store, accepted: &[Loss], out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    let libraries: BTreeMap<String, IgnoredAny> = read_json(store, [OWN, b"functions"].concat())?.unwrap_or_default();
+    let verdict = print(store, &|_, _| true, true, None, out)?;
+
+    if !libraries.is_empty() {
+        let names = Vec::from_iter(libraries.into_keys()).join(", ");
+        report(Loss::Functions, accepted, format!("the functions of these libraries are not in the dump: {names}"))?;
+    }
+    Ok(verdict)
+}
+
+fn print_prefix(
+    store: &dyn Store,
+    prefix: &[u8],
+    accepted: &[Loss],
+    out: &mut dyn Write,
+) -> Result<Verdict, ServerError> {
     let left_out = OnceLock::new();
     let is_wanted = |_, key: &[u8]| {
         let has_prefix = key.starts_with(prefix);
@@ -82,20 +110,19 @@ fn print_prefix(store: &dyn Store, prefix: &[u8], out: &mut dyn Write) -> Result
     let verdict = print(store, &is_wanted, true, None, out)?;
 
     if let Some(key) = left_out.get() {
-        // If standard error is closed, the failure can't be reported.
-        let _ = writeln!(std::io::stderr(), "kvs-server: --prefix leaves out the held jobs in keys such as {key}");
+        report(Loss::HeldJobs, accepted, format!("--prefix leaves out the held jobs in keys such as {key}"))?;
     }
     Ok(verdict)
 }
 
-fn warn_of_functions(store: &dyn Store) -> Result<(), ServerError> {
-    let index: BTreeMap<String, IgnoredAny> = read_json(store, [OWN, b"functions"].concat())?.unwrap_or_default();
-    if !index.is_empty() {
-        let names = Vec::from_iter(index.into_keys()).join(", ");
-        let warning = format!("the functions of these libraries are not in the dump: {names}; a backup has them");
-        // If standard error is closed, the failure can't be reported.
-        let _ = writeln!(std::io::stderr(), "kvs-server: {warning}");
+/// Fails unless the user has accepted the loss.
+fn report(loss: Loss, accepted: &[Loss], description: String) -> Result<(), ServerError> {
+    if !accepted.contains(&loss) {
+        let name = loss.to_possible_value().expect("no value is hidden").get_name().to_owned();
+        return Err(ServerError::IncompleteDump { description, loss: name });
     }
+    // If standard error is closed, the failure can't be reported.
+    let _ = writeln!(std::io::stderr(), "kvs-server: {description}");
     Ok(())
 }
 
