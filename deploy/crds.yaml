@@ -1168,9 +1168,9 @@ spec:
                 type: string
               redeliver:
                 description: |-
-                  The queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
-                  prefix: queue:*, schedule and retry for Sidekiq, or celery* for Celery. Around a fault, a few jobs run twice.
-                  Servers of version 0.7.0 and older ignore it. A change restarts the server.
+                  Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
+                  prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
+                  Servers of version 0.9.0 and older have no such default. A change restarts the server.
                 items:
                   maxLength: 256
                   pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]*[^,\s\x00]|[^,\s*=\x00]*[^,\s=\x00])$

@@ -39,8 +39,6 @@ spec:
             kubernetes.io/metadata.name: monitoring
   # Prometheus gets the depth of these queues.
   queues: ["queue:default"]
-  # A popped job returns unless it reaches its worker. These are the keys of Sidekiq, and Celery's default queue.
-  redeliver: ["queue:*", schedule, retry, "celery*"]
   # Only these keys are ever evicted. Without maxDataBytes, they would make the volumes grow to growUpTo.
   cache:
     prefixes: ["cache:"]

@@ -86,6 +86,11 @@ impl Scripts {
         Self::with_limits(time_limit, ProgramLimits::default())
     }
 
+    /// Whether the store has or is getting several shards.
+    pub(crate) fn is_split(&self) -> bool {
+        self.shards.get().is_some_and(|shards| shards.is_split())
+    }
+
     /// An empty cache. `program_limits` apply to commands and transactions too.
     #[doc(hidden)]
     #[must_use]

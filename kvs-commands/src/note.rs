@@ -6,7 +6,7 @@ use kvs_protocol::resp::Version;
 
 use crate::batch::Batch;
 use crate::command::Command;
-use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
+use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::holds::{Queue, Receipt};
 use crate::lua::Scripts;
 use crate::table;
@@ -51,11 +51,11 @@ impl Batch {
         Self::of_command(Command::new(RETURN_HOLD, queue.database, &words), Version::Two, scripts)
     }
 
-    /// A batch that takes a queue out of the index of holds, if it is still [unused](crate::holds::Holds::is_unused).
+    /// A batch that adds a queue with holds to their index, or removes an [unused](crate::holds::Holds::is_unused) one.
     #[doc(hidden)]
     #[must_use]
-    pub fn unlist_queue(queue: &Queue, scripts: Arc<Scripts>) -> Self {
-        let command = Command::new(UNLIST_QUEUE, queue.database, &[UNLIST_QUEUE.name.as_bytes(), &queue.name]);
+    pub fn index_queue(queue: &Queue, scripts: Arc<Scripts>) -> Self {
+        let command = Command::new(INDEX_QUEUE, queue.database, &[INDEX_QUEUE.name.as_bytes(), &queue.name]);
         Self::of_command(command, Version::Two, scripts)
     }
 }

@@ -4,6 +4,9 @@
 /// The hash that has a field for each queue with holds. Its value is the number of jobs that have returned.
 pub const HOLD_INDEX: &[u8] = b"kvs:redeliver";
 
+/// The item of `redeliver` that turns off the default holds. A key with this name is written `db0=none`.
+pub const NO_DEFAULT_HOLDS: &str = "none";
+
 const HELD_END: &[u8] = b"}:held";
 const ABANDONED_END: &[u8] = b"}:abandoned";
 
@@ -38,6 +41,12 @@ pub fn split_name(name: &str) -> Option<(u8, &str)> {
     Some((database.strip_prefix("db")?.parse().ok()?, key))
 }
 
+/// Whether a name, which may end with `*`, stands for a key.
+#[must_use]
+pub fn stands_for(name: &str, key: &[u8]) -> bool {
+    name.strip_suffix('*').map_or(key == name.as_bytes(), |prefix| key.starts_with(prefix.as_bytes()))
+}
+
 /// The warning for a cache of these databases and prefixes, if it can evict keys without an expiry beside a queue that
 /// one of the `names` stands for.
 #[must_use]
@@ -55,7 +64,8 @@ pub fn cache_warning<'a>(
     let is_covered = |(database, key): (u8, &str)| {
         databases.contains(&database) || prefixes.iter().any(|prefix| overlaps(key.as_bytes(), prefix))
     };
-    let mut covered = names.filter(|name| !name.is_empty() && split_name(name).is_some_and(is_covered));
+    let names = names.filter(|name| !name.is_empty() && *name != NO_DEFAULT_HOLDS);
+    let mut covered = names.filter(|name| split_name(name).is_some_and(is_covered));
     Some(format!(
         "the cache covers the queue {}. Its list, sorted set or stream is never evicted, but other keys of its library \
          can be, such as {example}; give the cache a database or a prefix of its own",

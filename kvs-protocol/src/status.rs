@@ -76,7 +76,7 @@ pub struct Status {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<Queue>,
-    /// The names in the setting `redeliver`; `None` without that setting.
+    /// The names in the setting `redeliver`, and those of the other queues that have had holds; `None` without any.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redeliver: Option<Vec<Redelivered>>,
@@ -115,7 +115,7 @@ pub struct Queue {
     pub undelivered: Option<u64>,
 }
 
-/// A key or a prefix that the setting `redeliver` names.
+/// A key or a prefix whose popped jobs are held.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -138,7 +138,7 @@ pub struct Redelivered {
 pub struct HeldJobs {
     /// Those that are held now.
     pub held: u64,
-    /// Those that have returned to their queue so far.
+    /// Those that have returned to their queue since the start of this server.
     pub returned: u64,
     /// Those that no longer return.
     pub abandoned: u64,

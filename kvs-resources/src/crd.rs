@@ -244,9 +244,9 @@ pub struct KvsStoreSpec {
     )]
     pub queues: Option<Vec<String>>,
 
-    /// The queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
-    /// prefix: queue:*, schedule and retry for Sidekiq, or celery* for Celery. Around a fault, a few jobs run twice.
-    /// Servers of version 0.7.0 and older ignore it. A change restarts the server.
+    /// Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
+    /// prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
+    /// Servers of version 0.9.0 and older have no such default. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 64),

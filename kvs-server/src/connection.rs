@@ -39,6 +39,7 @@ mod waits;
 mod writer;
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
@@ -55,6 +56,7 @@ use crate::waiting::arrivals::InputWaker;
 use buffers::Buffers;
 use client::Client;
 use deadlines::Deadlines;
+use deliveries::Deliveries;
 use dispatcher::Dispatcher;
 use intake::{Input, Intake};
 use transport::{DISCARD_BYTES, Transport};
@@ -143,6 +145,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 if let Some(waker) = &self.input_waker {
                     waker.end();
                 }
+                if let Some(deliveries) = self.take_deliveries(reason) {
+                    return self.confirm_and_close(deliveries, reason).await;
+                }
                 self.transport.close(reason, self.client.limits.write_deadline).await;
                 return reason;
             }
@@ -183,9 +188,37 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 (now, turn_began) = (clock::now(), None);
             }
             if let Some(reason) = self.handle_event(event, now) {
+                if let Some(deliveries) = self.take_deliveries(reason) {
+                    return self.confirm_and_close(deliveries, reason).await;
+                }
                 return reason;
             }
         }
+    }
+
+    /// The deliveries of a client that has left, if its close may confirm a job. Many clients of TLS close without its
+    /// final record, which is an error.
+    fn take_deliveries(&mut self, reason: CloseReason) -> Option<Box<Deliveries>> {
+        let has_left = matches!(reason, CloseReason::Client | CloseReason::Quit | CloseReason::Error);
+        self.buffers.writer.deliveries.take_if(|deliveries| has_left && deliveries.awaits_close())
+    }
+
+    /// Releases everything but the stream at once. The future is on the heap, so that other connections don't grow by it.
+    fn confirm_and_close(
+        self,
+        mut deliveries: Box<Deliveries>,
+        reason: CloseReason,
+    ) -> Pin<Box<impl Future<Output = CloseReason>>> {
+        let write_deadline = self.client.limits.write_deadline;
+        let mut transport = self.transport;
+        Box::pin(async move {
+            let socket = transport.socket();
+            deliveries.confirm_after_close(socket).await;
+            if reason != CloseReason::Error {
+                transport.close(reason, write_deadline).await;
+            }
+            reason
+        })
     }
 
     /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit

@@ -5,11 +5,11 @@
 pub(crate) mod confirmations;
 mod events;
 mod hold_ages;
+mod hold_index;
 mod queues;
 mod removals;
 mod returns;
 mod seconds;
-mod stranded;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -35,7 +35,6 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: P
         events::run(shared.handler.server_info(), store.clone()),
         removals::run(&shared, store.clone()),
         returns::run(&shared),
-        stranded::run(&shared),
         watch_group(&shared),
         age_watches(store.clone()),
         follow_memory_limit(&shared),

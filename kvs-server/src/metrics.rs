@@ -87,7 +87,7 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
     };
     let metrics = Metrics::new(labels, 1);
     metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })], true);
-    metrics.holds.enable([(0, String::new())].into());
+    metrics.holds.set_names([(0, String::new())].into());
     metrics.holds.set(&[], true);
     let text = metrics.text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()

@@ -216,11 +216,7 @@ impl Server {
         let queues = queues::parse(self.settings.queues.as_ref()).map_err(ServerError::Configuration)?;
         let redelivered = self.settings.redelivered()?;
         let shared = self.share(&store, &opened)?;
-        if !redelivered.is_empty() {
-            shared.metrics.holds.enable(redelivered.clone());
-            let address = self.settings.replication.as_ref().map(|group| &group.own[..]);
-            shared.redelivery.get_or_init(|| Arc::new(Redelivery::new(redelivered, address)));
-        }
+        self.enable_holds(&shared, redelivered);
         // The reference is weak, so that the store can be closed.
         let committer = Arc::downgrade(&shared);
         self.write_coalescer.set_commit(move || committer.upgrade().iter().for_each(|shared| shared.commit()));
@@ -318,6 +314,20 @@ impl Server {
         handler.report_to_scripts(self.state.addr.port());
         let pool = ChosenPool::open(settings.pool, options)?;
         Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))
+    }
+
+    /// Lets the server hold popped jobs and return them, unless it is a scratch store from which a restore exports some
+    /// keys. A job that returned during that export could be missing from both of its keys.
+    fn enable_holds(&self, shared: &Shared, names: Queues) {
+        if std::env::var_os(kvs_objects::selection::VARIABLE).is_some() {
+            return;
+        }
+        let has_shards = shared.handler.server_info().shards.is_some();
+        let holds_by_default = !has_shards && queues::keeps_default_holds(self.settings.redeliver.as_ref());
+        let address = self.settings.replication.as_ref().map(|group| &group.own[..]);
+
+        shared.metrics.holds.set_names(names.clone());
+        shared.redelivery.get_or_init(|| Arc::new(Redelivery::new(holds_by_default, names, address)));
     }
 
     /// Starts to watch the data directory, and gives the admin port access to the open store.

@@ -98,7 +98,7 @@ pub struct Settings {
     pub notify_keyspace_events: Option<String>,
     /// The keys whose lengths are metrics.
     pub queues: Option<MemberList>,
-    /// The queues whose popped jobs return unless they reach a worker.
+    /// Further queues whose popped jobs return unless they reach a worker.
     pub redeliver: Option<MemberList>,
     /// The file of tokens, if authentication is enabled.
     pub auth_tokens: Option<PathBuf>,

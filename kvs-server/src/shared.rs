@@ -1,5 +1,6 @@
 //! Holds the state that all connections of a server share, such as the request handler, the thread pool and the limits.
 
+mod absence;
 pub(crate) mod connections;
 pub(crate) mod redelivery;
 
@@ -43,7 +44,7 @@ pub(crate) struct Shared {
     pub(crate) lagged_closed: LogThrottle,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,
-    /// With the setting `redeliver`, this is set before the first client connects.
+    /// This is set before the first client connects, except in a scratch store.
     pub(crate) redelivery: OnceLock<Arc<Redelivery>>,
 }
 

@@ -6,6 +6,7 @@
 pub(crate) mod arrivals;
 pub(crate) mod waiters;
 pub(crate) mod watcher;
+pub(crate) mod written_holds;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 
 use arrivals::Arrivals;
 use waiters::Waiters;
+use written_holds::WrittenHolds;
 
 /// Answers a question of another member that is not about clients.
 type AnswerOther = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -29,6 +31,7 @@ pub(crate) struct Waiting {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) channels: Arc<Channels>,
     pub(crate) arrivals: Arc<Arrivals>,
+    pub(crate) written_holds: WrittenHolds,
     /// The connections that use RESP, about which other members ask through the feed.
     pub(crate) clients: Arc<Clients>,
     answer_other: AnswerOther,
@@ -67,6 +70,7 @@ impl Waiting {
             waiters,
             channels,
             arrivals,
+            written_holds: WrittenHolds::default(),
             clients,
             answer_other,
             watchers,
@@ -138,8 +142,10 @@ impl Listener for Waiting {
             }
             let Event::Change { key, held, .. } = event else { continue };
             let kind = held.as_ref().map(Held::client_kind);
-            if let Some(kind @ (Kind::List | Kind::SortedSet | Kind::Stream)) = kind {
-                self.waiters.wake(key, kind);
+            match kind {
+                Some(kind @ (Kind::List | Kind::SortedSet | Kind::Stream)) => self.waiters.wake(key, kind),
+                Some(Kind::Hash) => self.written_holds.record(key),
+                _ => {}
             }
             if kind != Some(Kind::Stream) {
                 self.waiters.wake_consumers(key);

@@ -11,7 +11,7 @@ const { archiveFigures, cpuMs, directoryFigures, processFigures } = require("./s
 
 const { CLIENT, SERVER, DIRECTORY } = process.env;
 const [SURVIVOR, RESTARTED, REBUILT] = group.ports;
-const FLAGS = [...SERVER_FLAGS, "--redeliver", "queue:*", "--queues", "events,queue:lost"];
+const FLAGS = [...SERVER_FLAGS, "--queues", "events,queue:lost"];
 
 const dataOf = (port) => `${DIRECTORY}/${port}/data`;
 const isReady = async (port) => (await group.admin(port, "/readyz")).ok;

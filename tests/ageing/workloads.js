@@ -181,8 +181,7 @@ async function workOnNewQueue(client) {
   await client.brpop(queue, 0.01);
 }
 WORKLOADS.push({
-  // The index of holds keeps 256 unused queues.
-  begin: (store) => visit(store, 256, workOnNewQueue),
+  begin: (store) => visit(store, 40, workOnNewQueue),
   week: (store) => visit(store, 40, workOnNewQueue),
 });
 
@@ -191,7 +190,8 @@ const countReturned = (store) => withClient(store.survivor, (client) => client.l
 async function loseJobs(store) {
   const jobs = numbers(LOST_JOBS).map(() => newName("job"));
   await visit(store, 1, (client) => client.multi().del("queue:lost").lpush("queue:lost", jobs).exec());
-  await visit(store, LOST_JOBS, (client) => client.brpop("queue:lost", 0));
+  // An orderly close would confirm the job, and a reset does not.
+  for (const job of jobs.keys()) await sendAndDrop(store.ports[job % store.ports.length], "BRPOP queue:lost 0\r\n");
 }
 WORKLOADS.push({
   begin: loseJobs,

@@ -1,9 +1,9 @@
 // Counts the jobs of Sidekiq, Celery, BullMQ and RQ that are lost or repeated under faults: on three members with and
-// without `redeliver`, and on Valkey with Sentinel. Also measures what the setting costs, and the pause of a failover.
+// without holds, and on Valkey with Sentinel. Also measures what the holds cost, and the pause of a failover.
 //
 //   queue.js JOBS [SCENARIO [SYSTEM]]    scripts/bench-queue runs it, and describes the arguments
 //
-// The run fails if a job is lost with `redeliver`, unless workers were killed. Rates and repeats never fail it.
+// The run fails if a job is lost with the default settings, unless workers were killed. Rates and repeats never fail it.
 "use strict";
 
 const assert = require("node:assert");
@@ -24,13 +24,14 @@ const RATE_ROUNDS = 3;
 const PAUSE_ROUNDS = 9;
 // Celery is five times slower, so both libraries work for about the same time.
 const RATE_JOBS = { Sidekiq: JOBS, Celery: Math.ceil(JOBS / 5) };
+const STOPS = 20;
 const SERVICE_PORT = 4300;
 const PROBE_MS = 1000;
 
 const members = { ...group, url: `redis://${HOST}:${SERVICE_PORT}` };
 const SYSTEMS = {
-  redeliver: { ...members, name: "with redeliver", flags: ["--redeliver", "queue:*,schedule,retry,celery*,rq:queue:*"] },
-  plain: { ...members, name: "without redeliver" },
+  default: { ...members, name: "default settings" },
+  none: { ...members, name: "holds turned off", flags: ["--redeliver", "none"] },
   valkey,
 };
 
@@ -45,7 +46,7 @@ const SCENARIOS = {
   vanish: { ...SHORT, faults: cycle([vanishWorkers], 2) },
   calm: { ...SHORT, faults: [noFault] },
   "calm-long": { ...LONG, faults: [noFault] },
-  stops: { ...SHORT, faults: cycle([stopWorkers], 3) },
+  stops: { ...SHORT, jobs: JOBS, faults: cycle([stopWorkers], STOPS) },
   "stops-long": { ...LONG, faults: cycle([stopWorkers], 3) },
 };
 
@@ -66,7 +67,7 @@ async function onEmpty(system, measure) {
   return measure().finally(removeAll);
 }
 
-// Returns the number of jobs that were lost with `redeliver`.
+// Returns the number of jobs that were lost with the default settings.
 async function printLosses(network, title, scenario) {
   let lost = 0;
   print(title, ["acknowledged", "lost", "lost running", "repeated", "longest add, ms"]);
@@ -74,7 +75,7 @@ async function printLosses(network, title, scenario) {
     for (const library of await onEmpty(system, () => countLosses(system, network, scenario))) {
       const { name, acknowledged, missing, interrupted, repeated, longestAddMs } = library;
       print(`  ${name}, ${system.name}`, [acknowledged.size, missing, interrupted, repeated, Math.round(longestAddMs)]);
-      if (system === SYSTEMS.redeliver) lost += missing;
+      if (system === SYSTEMS.default) lost += missing;
     }
   }
   return lost;
@@ -86,7 +87,7 @@ async function printRates() {
   const names = LIBRARIES.filter((name) => name in RATE_JOBS);
   for (const name of cycle(names, names.length * RATE_ROUNDS)) {
     const measure = (system) => onEmpty(system, () => workOff(system, name, RATE_JOBS[name]));
-    const [plain, held] = [await measure(SYSTEMS.plain), await measure(SYSTEMS.redeliver)];
+    const [plain, held] = [await measure(SYSTEMS.none), await measure(SYSTEMS.default)];
     const fractions = [held.rate / plain.rate, plain.cpuMs, held.cpuMs].map((figure) => figure.toFixed(2));
     print(`  ${name}`, [Math.round(plain.rate), Math.round(held.rate), ...fractions]);
   }
@@ -123,5 +124,5 @@ run(async () => {
     if ((await printLosses(network, title, scenario)) > 0 && title !== "vanish") failed.push(title);
   }
   for (const [, measure] of chosen(MEASUREMENTS, SCENARIO)) await measure();
-  assert(failed.length === 0, `jobs were lost with redeliver in: ${failed}; faults.log has their histories`);
+  assert(failed.length === 0, `jobs were lost with the default settings in: ${failed}; faults.log has their histories`);
 });

@@ -65,7 +65,7 @@ class Member:
         flags = [f"--addr=127.0.0.1:{4301 + number}", f"--admin-addr=127.0.0.1:{6301 + number}", f"--data-dir={data}"]
         flags += [f"--replication-members={','.join(PEERS)}", f"--replication-self={PEERS[number]}"]
         limited = stack.enter_context(memory_limit(f"member-{number}", MEMORY_BYTES))
-        self.pid = stack.enter_context(running(*limited, SERVER, *flags, "--redeliver=queue:*,schedule,retry")).pid
+        self.pid = stack.enter_context(running(*limited, SERVER, *flags)).pid
         self.data = data
         self.peak_disk_bytes = 0
         self.peak_memory_bytes = 0

@@ -130,7 +130,8 @@ fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags, selection: &Sele
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
     }
-    // A held job that returned during the export could be missing from both of its keys.
+    // A held job that returned during the export could be missing from both of its keys. A server of 0.9.0 returns none
+    // without this setting, and a later one returns none with the variable below.
     if let Some(fields) = spec.as_object_mut() {
         fields.remove("redeliver");
     }

@@ -14,7 +14,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::step::Step;
 use crate::command::Command;
 use crate::depth::DEPTH;
-use crate::holds::sweep::{LIST_HOLDS, RETURN_HOLD, UNLIST_QUEUE};
+use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::lua::Script;
 use crate::scope::Scope;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
@@ -140,7 +140,7 @@ fn step_of(step: WireStep<'_>, scope: &mut Option<Scope>) -> Option<Step> {
             };
             let ([ATOMIC | REPORT, words @ ..] | words) = words;
             let name = *words.first().filter(|_| db < DATABASES)?;
-            let hidden = [DEPTH, FLUSH_KEYS, LIST_HOLDS, NOTE, RETURN_HOLD, UNLIST_QUEUE, WANTS_REMOVALS]
+            let hidden = [DEPTH, FLUSH_KEYS, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD, WANTS_REMOVALS]
                 .into_iter()
                 .chain(flushes::ROWS)
                 .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));

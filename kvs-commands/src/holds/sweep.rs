@@ -20,8 +20,8 @@ const COMPUTED: Keys = NO_KEY.and_computed();
 pub(crate) const LIST_HOLDS: &Row = &row("listholds cursor", 2, READ, COMPUTED, list_holds, "Lists holds.");
 pub(crate) const RETURN_HOLD: &Row =
     &row("returnhold key field abandons", 4, REMOVE, COMPUTED, return_hold, "Returns a held job.");
-pub(crate) const UNLIST_QUEUE: &Row =
-    &row("unlistqueue key", 2, REMOVE, COMPUTED, unlist_queue, "Takes a queue out of the index of holds.");
+pub(crate) const INDEX_QUEUE: &Row =
+    &row("indexqueue key", 2, REMOVE, COMPUTED, index_queue, "Updates a queue's entry in the index of holds.");
 
 /// Some of the queues in the index of a database.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct Holds {
     fields: Vec<String>,
     /// The number of jobs that are held.
     pub held: u64,
-    /// The number of jobs that have returned so far.
+    /// The number of jobs that have returned since the queue has entered the index.
     pub returned: u64,
     /// The number of jobs that no longer return.
     pub abandoned: u64,
@@ -86,7 +86,7 @@ impl Holds {
     /// Whether the index no longer needs the queue.
     #[must_use]
     pub fn is_unused(&self) -> bool {
-        [self.held, self.returned, self.abandoned] == [0; 3]
+        self.fields.is_empty() && self.abandoned == 0
     }
 
     fn read(draft: &mut Draft, args: &Args, name: &[u8]) -> Result<Self> {
@@ -102,6 +102,8 @@ impl Holds {
             fields = found.filter(|field| Place::of(field).is_some()).flat_map(String::from_utf8).collect();
         }
         let abandoned = match draft.kind(&abandoned_key)? {
+            // Slots move only when the index is gone, and abandoned jobs can stay for ever.
+            _ if draft.scripts.is_split() => 0,
             Some(Kind::List) => draft.list(&abandoned_key)?.len(),
             Some(Kind::SortedSet) => draft.sorted_set(&abandoned_key)?.len(),
             _ => 0,
@@ -139,11 +141,16 @@ fn return_hold(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Ok(to_reply(&Fate::Returned))
 }
 
-/// `UNLISTQUEUE key`.
-fn unlist_queue(draft: &mut Draft, mut args: Args) -> Result<Value> {
+/// `INDEXQUEUE key`. Adds a queue with holds to the index, and removes an [unused](Holds::is_unused) one.
+fn index_queue(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let name = args.word();
-    if Holds::read(draft, &args, name)?.is_unused() {
-        draft.hash(&args.computed_key(INDEX)?)?.remove(name)?;
+    let holds = Holds::read(draft, &args, name)?;
+
+    let mut index = draft.hash(&args.computed_key(INDEX)?)?;
+    if holds.is_unused() {
+        index.remove(name)?;
+    } else if !holds.fields.is_empty() && index.get(name)?.is_none() {
+        index.insert(name, b"0")?;
     }
     Ok(OK)
 }

@@ -8,6 +8,7 @@ use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
 use super::layout::{INDEX, Place, Queue, Receipt};
+use super::libraries;
 use crate::args::Key;
 use crate::command::Command;
 use crate::draft::Draft;
@@ -17,13 +18,40 @@ use crate::value::{Result, Value};
 
 #[doc(hidden)]
 impl Command {
-    /// Asks for a hold, if the command can take a job from a key for which `is_queue` holds. Returns whether it can.
-    pub fn ask_for_hold(&mut self, is_queue: impl Fn(u8, &[u8]) -> bool, id: impl FnOnce() -> u64) -> bool {
-        if may_take_job(self) {
-            let queues: Vec<_> = self.key_positions().filter(|at| is_queue(self.database, self.word(*at))).collect();
-            self.hold = (!queues.is_empty()).then(|| Box::new(Hold { id: id(), queues }));
+    /// Whether the command is a blocking pop, or a script that may fetch.
+    #[inline]
+    #[must_use]
+    pub fn may_take_job(&self) -> bool {
+        if self.row.runs_script() {
+            return self.row.is_write() && self.key_positions().count() == 1;
         }
+        matches!(self.row.queue_use, Some(QueueUse::PopLeft | QueueUse::PopRight))
+    }
+
+    /// Asks for a hold of the job that the command [may take](Self::may_take_job), if it comes from a key that
+    /// `is_named`, or if the server `holds_by_default` and the job is that of a known library. Returns whether it has asked.
+    pub fn ask_for_hold(
+        &mut self,
+        holds_by_default: bool,
+        is_named: impl Fn(u8, &[u8]) -> bool,
+        id: impl FnOnce() -> u64,
+    ) -> bool {
+        debug_assert!(self.may_take_job(), "other commands get no hold");
+        let mut queues: Vec<_> = self.key_positions().filter(|at| is_named(self.database, self.word(*at))).collect();
+        if holds_by_default {
+            queues.extend(libraries::queues(self));
+            queues.sort_unstable();
+            queues.dedup();
+        }
+
+        self.hold = (!queues.is_empty()).then(|| Box::new(Hold { id: id(), queues }));
         self.hold.is_some()
+    }
+
+    /// Whether an orderly close is evidence that the client of this pop has its job.
+    #[must_use]
+    pub fn close_confirms(&self) -> bool {
+        libraries::close_confirms(self)
     }
 
     /// The same command, which takes its job without a hold.
@@ -64,13 +92,6 @@ impl Receipt {
     }
 }
 
-fn may_take_job(command: &Command) -> bool {
-    if command.row.runs_script() {
-        return command.row.is_write() && command.key_positions().count() == 1;
-    }
-    matches!(command.row.queue_use, Some(QueueUse::PopLeft | QueueUse::PopRight))
-}
-
 /// The stored keys that a command's hold may change.
 pub(crate) fn further_keys(command: &Command) -> impl Iterator<Item = Vec<u8>> {
     let names = queues(command).map(|queue| queue.held()).chain(command.hold.iter().map(|_| INDEX.to_vec()));
@@ -90,6 +111,10 @@ pub(crate) fn finish(command: &Command, result: Result<Value>, draft: &mut Draft
 }
 
 fn hold(command: &Command, id: u64, reply: &Value, draft: &mut Draft) -> Result<Option<Receipt>> {
+    // A member that has not restarted with the settings of the shards still asks for holds.
+    if draft.scripts.is_split() {
+        return Ok(None);
+    }
     let taken =
         if command.row.runs_script() { removed_job(command, reply, draft)? } else { popped_job(command, reply) };
     let Some(Job { queue, content, place }) = taken else { return Ok(None) };
@@ -123,7 +148,7 @@ fn removed_job<'a>(command: &Command, reply: &'a Value, draft: &mut Draft) -> Re
         return Ok(None);
     };
     // A member of version 0.8.0 also asks for scripts with several keys.
-    let Some(queue) = queues(command).next().filter(|_| may_take_job(command)) else { return Ok(None) };
+    let Some(queue) = queues(command).next().filter(|_| command.may_take_job()) else { return Ok(None) };
     let key = Key::new(queue.database, &queue.name);
     let found = removed.take().into_iter().find(|it| it.member == *content && it.stored_key == key.stored());
     let Some(found) = found else { return Ok(None) };

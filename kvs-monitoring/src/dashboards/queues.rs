@@ -1,4 +1,4 @@
-//! The panels that show the queues. They are empty for a store without the settings `queues` and `redeliver`.
+//! The panels that show the queues. They are empty for a store without the setting `queues` and without held jobs.
 
 use super::panel::Scale::Count;
 use super::panel::{Panel, lines};

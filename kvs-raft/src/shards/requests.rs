@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_engine::Kind;
+use kvs_engine::database::{DATABASES, stored_key};
+use kvs_protocol::queues::HOLD_INDEX;
 use kvs_protocol::shards::{Map, Move, Slots};
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -115,7 +118,23 @@ fn check_idle(record: &Record, plan: &Move) -> Result<()> {
     }
 }
 
+/// Refuses the first move of a store until its server has returned the held jobs, and has removed their index. The move
+/// would separate the holds from that index.
+async fn check_holds(leader: &Leader) -> Result<()> {
+    if leader.record().is_none_or(|record| record.slots != Slots::all()) {
+        return Ok(());
+    }
+    for database in 0..DATABASES {
+        let index = leader.read(move |store| store.read(&stored_key(database, HOLD_INDEX), false)).await?;
+        if index.is_some_and(|index| index.kind == Kind::Hash) {
+            return rejected("its held jobs have not returned yet");
+        }
+    }
+    Ok(())
+}
+
 async fn begin(leader: &Leader, plan: Move) -> Result<()> {
+    check_holds(leader).await?;
     // From this entry on, rounds keep the moving keys apart from the others.
     let (pause, term) = (leader.pause().await, leader.term);
     let begin = |record: &mut Record| {

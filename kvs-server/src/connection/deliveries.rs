@@ -3,11 +3,12 @@
 //!
 //! | the job came from | evidence |
 //! |---|---|
-//! | a pop | TCP has acknowledged the reply, and the client sends more, or is still connected after [`CONFIRM_AFTER`] |
+//! | a pop | TCP has acknowledged the reply, and the client sends more, or has not reset the connection after [`CONFIRM_AFTER`] |
 //! | a *poll*, which is a script that takes a scheduled job | the next push or poll succeeds, with no error before it |
 //!
 //! Invariants:
-//! * a close confirms nothing, because Celery closes in order after it has dropped a job;
+//! * an orderly close confirms only if the group has stayed whole, and never a job of Celery, which closes in order after
+//!   it has dropped a job;
 //! * input that arrived before a reply is no evidence for that reply;
 //! * while a member is missing, an open connection counts only after [`CONFIRM_AFTER_FAULT`]. The worker may hang on a
 //!   second connection to that member, and drop its job when that one fails.
@@ -22,7 +23,7 @@ use kvs_engine::{Error, Outcome};
 use kvs_protocol::ErrorCode;
 use tokio::net::TcpStream;
 
-use super::tcp_state::{has_closed, unacknowledged_bytes, unread_bytes};
+use super::tcp_state::{has_closed, is_broken, unacknowledged_bytes, unread_bytes};
 use crate::responses::reply::Reply;
 use crate::shared::Shared;
 use crate::shared::redelivery::Redelivery;
@@ -33,18 +34,21 @@ const CONFIRM_AFTER: Duration = Duration::from_secs(1);
 const CONFIRM_AFTER_FAULT: Duration = Duration::from_secs(12);
 /// The time in which a worker passes a job on, for which all members must have stayed.
 const HANDLING_TIME: Duration = Duration::from_millis(250);
+/// How often a closed connection checks whether the other members have responded.
+const PROBE_CHECK: Duration = Duration::from_millis(100);
 
+/// A connection has one from its first request that asks for a hold.
 pub(super) struct Deliveries {
     redelivery: Arc<Redelivery>,
     shared: Arc<Shared>,
     /// The pending requests that take or pass on a job, by number.
     pending: VecDeque<(u64, Step)>,
-    /// The jobs whose replies are being encoded, each with whether it came from a pop.
-    encoded: Vec<(Receipt, bool)>,
+    /// The jobs whose replies are being encoded, each with its source.
+    encoded: Vec<(Receipt, Source)>,
     /// The unconfirmed jobs of pops and of polls, oldest first.
     popped: VecDeque<Delivery>,
     polled: VecDeque<Delivery>,
-    /// How many bytes the connection has read and written.
+    /// How many bytes the connection has read and written since that request.
     received_bytes: u64,
     sent_bytes: u64,
     /// Until when a shutdown waits for evidence.
@@ -67,8 +71,18 @@ enum Step {
     },
 }
 
+/// The kind of request that has taken a job.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Pop,
+    /// The client of this pop may drop its job, and then close in order.
+    FragilePop,
+    Poll,
+}
+
 struct Delivery {
     receipt: Receipt,
+    source: Source,
     /// Where the reply ends in the connection's output.
     reply_end: u64,
     /// Where the input ends that had arrived before the reply.
@@ -79,13 +93,14 @@ struct Delivery {
     check_at: Instant,
     /// Whether the last check has found a member missing. A request that hangs there may fail when the member is back.
     has_met_fault: bool,
+    /// Whether any check has found a failed probe, and not only a late one.
+    has_missed_member: bool,
 }
 
 impl Deliveries {
-    /// `None` without the setting `redeliver`.
-    pub(super) fn new(shared: &Arc<Shared>) -> Option<Box<Self>> {
-        Some(Box::new(Self {
-            redelivery: Arc::clone(shared.redelivery.get()?),
+    pub(super) fn new(shared: &Arc<Shared>, redelivery: &Arc<Redelivery>) -> Box<Self> {
+        Box::new(Self {
+            redelivery: Arc::clone(redelivery),
             shared: Arc::clone(shared),
             pending: VecDeque::new(),
             encoded: Vec::new(),
@@ -94,23 +109,20 @@ impl Deliveries {
             received_bytes: 0,
             sent_bytes: 0,
             stay_until: None,
-        }))
+        })
     }
 
-    /// Makes a request ask for a hold if it can take a job from a named queue. Returns whether it can.
-    pub(super) fn accept(&mut self, number: u64, request: &mut Request) -> bool {
-        let input_bytes = self.received_bytes;
-        if let Request::Command(command) = request
-            && self.redelivery.ask_for_hold(command)
-        {
-            let pop = request.blocking().map(|command| Step::Pop { command: command.clone(), may_retry: true });
-            self.pending.push_back((number, pop.unwrap_or(Step::Poll { input_bytes })));
-            return true;
-        }
+    /// Records a request that has asked for a hold.
+    pub(super) fn expect_job(&mut self, number: u64, request: &Request) {
+        let pop = request.blocking().map(|command| Step::Pop { command: command.clone(), may_retry: true });
+        self.pending.push_back((number, pop.unwrap_or(Step::Poll { input_bytes: self.received_bytes })));
+    }
+
+    /// Records any other request.
+    pub(super) fn expect_evidence(&mut self, number: u64, request: &Request) {
         if !self.polled.is_empty() && pushes(request) {
-            self.pending.push_back((number, Step::Push { input_bytes }));
+            self.pending.push_back((number, Step::Push { input_bytes: self.received_bytes }));
         }
-        false
     }
 
     /// If a pop was refused for its size or for lack of space, returns it without its hold, so that the queue drains.
@@ -121,15 +133,12 @@ impl Deliveries {
     }
 
     /// Records the result of a request before it is encoded. `receipt` is for the job in that result.
-    pub(super) fn finish(&mut self, number: u64, receipt: Option<Receipt>, result: &mut Result<Outcome, Failure>) {
+    pub(super) fn finish(&mut self, number: u64, receipt: Option<Receipt>, result: &Result<Outcome, Failure>) {
         let step = self.pending.pop_front_if(|(first, _)| *first == number).map(|(_, step)| step);
         let reply = match result {
             Ok(Outcome::Value(Some(reply))) => reply,
             Ok(_) => return,
-            Err(failure) => {
-                let_sidekiq_retry(failure);
-                return self.polled.clear();
-            }
+            Err(_) => return self.polled.clear(),
         };
         match &step {
             Some(Step::Pop { command, .. }) if receipt.is_none() && command.has_popped_from_queue(reply) => {
@@ -142,23 +151,30 @@ impl Deliveries {
         }
         if let Some(receipt) = receipt {
             self.shared.metrics.holds.record_protected(&receipt.queue);
-            self.encoded.push((receipt, matches!(step, Some(Step::Pop { .. }))));
+            let source = match step {
+                Some(Step::Pop { command, .. }) if command.close_confirms() => Source::Pop,
+                Some(Step::Pop { .. }) => Source::FragilePop,
+                _ => Source::Poll,
+            };
+            self.encoded.push((receipt, source));
         }
     }
 
     /// Begins to wait for evidence of the jobs that were just encoded. `output_bytes` have not been written yet.
     pub(super) fn begin(&mut self, output_bytes: usize, socket: Option<&TcpStream>, now: Instant) {
-        for (receipt, is_popped) in self.encoded.drain(..) {
+        for (receipt, source) in self.encoded.drain(..) {
             let delivery = Delivery {
                 receipt,
+                source,
                 reply_end: self.sent_bytes + output_bytes as u64,
                 input_end: self.received_bytes + socket.map_or(0, unread_bytes),
                 written_at: now,
                 check_at: now + CONFIRM_AFTER,
                 has_met_fault: false,
+                has_missed_member: false,
             };
             self.stay_until = Some(delivery.check_at);
-            if is_popped { &mut self.popped } else { &mut self.polled }.push_back(delivery);
+            if source == Source::Poll { &mut self.polled } else { &mut self.popped }.push_back(delivery);
         }
     }
 
@@ -190,7 +206,7 @@ impl Deliveries {
         }
 
         let since_whole = self.shared.handler.server_info().group().time_since_whole;
-        let was_whole = |it: &Delivery| since_whole.is_some_and(|time| time + HANDLING_TIME <= now - it.written_at);
+        let was_whole = |it: &Delivery| since_whole.is_some_and(|time| it.was_handled_before(time, now));
         // A server that stops can't wait for the next probe of the others.
         let is_draining = self.shared.connections.is_draining();
         let is_last_check = is_draining && since_whole.is_some();
@@ -202,9 +218,47 @@ impl Deliveries {
         }
         for delivery in self.popped.iter_mut().take_while(|delivery| is_due(delivery)) {
             (delivery.check_at, delivery.has_met_fault) = (now + CONFIRM_AFTER, !was_whole(delivery));
+            delivery.has_missed_member |= since_whole.is_none();
             if !is_draining {
                 self.stay_until = Some(delivery.check_at);
             }
+        }
+    }
+
+    /// Whether a job waits for [`confirm_after_close`](Self::confirm_after_close).
+    pub(super) fn awaits_close(&self) -> bool {
+        self.popped.iter().any(|delivery| delivery.source == Source::Pop)
+    }
+
+    /// Confirms the popped jobs of a client that has left in order. Keep the socket open meanwhile: a client that has not
+    /// read its job may shut down first, and reset the connection only when it closes.
+    pub(super) async fn confirm_after_close(&mut self, socket: Option<&TcpStream>) {
+        self.popped.retain(|delivery| delivery.source == Source::Pop);
+        while let Some(delivery) = self.popped.pop_front()
+            && !socket.is_some_and(is_broken)
+        {
+            tokio::time::sleep_until((delivery.written_at + CONFIRM_AFTER).into()).await;
+            let has_stayed = self.has_group_stayed(&delivery).await;
+
+            let has_arrived = delivery.reply_end <= self.acknowledged_bytes(socket) && !socket.is_some_and(is_broken);
+            if has_stayed && has_arrived {
+                self.redelivery.confirm(delivery.receipt);
+            }
+        }
+    }
+
+    /// Whether the group has lost no member since the reply of a job. Waits for late probes.
+    async fn has_group_stayed(&self, delivery: &Delivery) -> bool {
+        loop {
+            let (group, now) = (self.shared.handler.server_info().group(), Instant::now());
+            let Some(since_whole) = group.time_since_whole else { return self.redelivery.absence.is_old(&group, now) };
+            if delivery.has_missed_member || now - delivery.written_at >= CONFIRM_AFTER_FAULT {
+                return false;
+            }
+            if delivery.was_handled_before(since_whole, now) || self.shared.connections.is_draining() {
+                return true;
+            }
+            tokio::time::sleep(PROBE_CHECK).await;
         }
     }
 
@@ -219,15 +273,26 @@ impl Deliveries {
         if !self.popped.front().is_some_and(&has_evidence) {
             return;
         }
-        let acknowledged = self.sent_bytes.saturating_sub(socket.map_or(0, unacknowledged_bytes));
+        let acknowledged = self.acknowledged_bytes(socket);
         while let Some(delivery) = self.popped.pop_front_if(|it| it.reply_end <= acknowledged && has_evidence(it)) {
             self.redelivery.confirm(delivery.receipt);
         }
     }
 
+    fn acknowledged_bytes(&self, socket: Option<&TcpStream>) -> u64 {
+        self.sent_bytes.saturating_sub(socket.map_or(0, unacknowledged_bytes))
+    }
+
     fn confirm_polled(&mut self, input_bytes: u64, max_jobs: usize) {
         let answered = std::iter::from_fn(|| self.polled.pop_front_if(|delivery| delivery.input_end < input_bytes));
         answered.take(max_jobs).for_each(|delivery| self.redelivery.confirm(delivery.receipt));
+    }
+}
+
+impl Delivery {
+    /// Whether the client has had its [`HANDLING_TIME`] before the moment that lies this long before `now`.
+    fn was_handled_before(&self, time: Duration, now: Instant) -> bool {
+        time + HANDLING_TIME <= now - self.written_at
     }
 }
 
@@ -246,8 +311,9 @@ fn is_failed_transaction(reply: &[u8]) -> bool {
 
 /// After `LOADING`, Sidekiq would drop a failed job instead of storing its retry. This word makes it connect again and
 /// repeat the request once.
-fn let_sidekiq_retry(failure: &mut Failure) {
-    if failure.code == ErrorCode::NoLeader && failure.text.starts_with("LOADING ") {
+pub(super) fn let_sidekiq_retry(shared: &Shared, failure: &mut Failure) {
+    let is_loading = failure.code == ErrorCode::NoLeader && failure.text.starts_with("LOADING ");
+    if is_loading && shared.redelivery.get().is_some_and(|redelivery| redelivery.holds_jobs()) {
         failure.text.push_str(" (NOREPLICAS)");
     }
 }

@@ -235,7 +235,7 @@ impl Intake {
                 Received::Nothing => {}
                 Received::Request(mut request, format) => {
                     let number = buffers.pipeline.last_number() + 1;
-                    let is_held = buffers.writer.deliveries.as_mut().is_some_and(|it| it.accept(number, &mut request));
+                    let is_held = buffers.writer.ask_for_hold(number, &mut request);
                     if let Some(reason) = self.reason_to_take_no_job(&request, is_held, socket) {
                         // Without a reply to this command, the client would mistake the replies to its later commands.
                         self.stop(reason);

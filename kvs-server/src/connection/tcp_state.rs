@@ -15,6 +15,12 @@ pub(super) fn has_closed(socket: &TcpStream) -> bool {
     is_reported || peeked.map_or_else(|error| error.kind() != std::io::ErrorKind::WouldBlock, |bytes| bytes == 0)
 }
 
+/// Whether the connection was reset, or has timed out. A client's machine resets it if the client closes with unread
+/// input. The answer holds only until this side has shut down. The socket's error would not do, because a read clears it.
+pub(super) fn is_broken(socket: &TcpStream) -> bool {
+    socket.peer_addr().is_err()
+}
+
 /// The input that has arrived, but was not read.
 pub(super) fn unread_bytes(socket: &TcpStream) -> u64 {
     rustix::io::ioctl_fionread(socket).unwrap_or(0)

@@ -15,7 +15,7 @@ use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError
 
 use super::blocking::Miss;
 use super::client::Client;
-use super::deliveries::Deliveries;
+use super::deliveries::{Deliveries, let_sidekiq_retry};
 use super::output::Output;
 use super::pipeline::Pipeline;
 use crate::close_reason::CloseReason;
@@ -30,7 +30,7 @@ use crate::waiting::watcher::{End, Watcher};
 pub(super) struct ResponseWriter {
     client: Arc<Client>,
     pub(super) output: Output,
-    /// `None` without the setting `redeliver`.
+    /// `None` until a request asks for a hold.
     pub(super) deliveries: Option<Box<Deliveries>>,
     /// The backup that is being sent. No request is accepted meanwhile.
     backup: Option<BackupResponse>,
@@ -67,8 +67,8 @@ fn next_lines(mut watcher: Box<Watcher>) -> NextLines {
 impl ResponseWriter {
     pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         Self {
-            deliveries: Deliveries::new(&client.shared),
             client,
+            deliveries: None,
             output: Output::default(),
             backup: None,
             watch: None,
@@ -76,6 +76,24 @@ impl ResponseWriter {
             turn_bytes: 0,
             stalled_until: now,
         }
+    }
+
+    /// Makes a new request ask for a hold if it can take a job. Returns whether it has asked.
+    #[inline]
+    pub(super) fn ask_for_hold(&mut self, number: u64, request: &mut Request) -> bool {
+        let shared = &self.client.shared;
+        if let Request::Command(command) = request
+            && command.may_take_job()
+            && let Some(redelivery) = shared.redelivery.get()
+            && redelivery.ask_for_hold(command)
+        {
+            self.deliveries.get_or_insert_with(|| Deliveries::new(shared, redelivery)).expect_job(number, request);
+            return true;
+        }
+        if let Some(deliveries) = &mut self.deliveries {
+            deliveries.expect_evidence(number, request);
+        }
+        false
     }
 
     /// Writes the responses to the completed requests at the front of the pipeline, until their values exceed
@@ -179,11 +197,14 @@ impl ResponseWriter {
         };
         let mut result = reply.into_resp(format);
         if let Some(deliveries) = self.deliveries.as_mut().filter(|_| !self.has_unknown_outcome) {
-            deliveries.finish(request.number, receipt, &mut result);
+            deliveries.finish(request.number, receipt, &result);
         }
         match &mut result {
             Ok(outcome) => self.client.record_reads(request, || format.misses(outcome)),
-            Err(failure) => self.client.shared.handler.explain_refusal(failure.code, &mut failure.text),
+            Err(failure) => {
+                self.client.shared.handler.explain_refusal(failure.code, &mut failure.text);
+                let_sidekiq_retry(&self.client.shared, failure);
+            }
         }
         if request.operation == Label::Transaction {
             self.client.record_inner_refusal(request, &result);

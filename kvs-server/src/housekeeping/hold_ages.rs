@@ -12,9 +12,9 @@ use kvs_commands::holds::{Owner, Queue, Receipt};
 
 /// A job returns after this many passes. A confirmation may have to wait for an election.
 const PASSES_UNTIL_RETURN: u64 = 15;
-/// A follower returns the job of a missing member only if its leader does not, as when the leader lacks the setting.
+/// A follower returns the job of a missing member only if its leader does not, as when it runs 0.9.0 without `redeliver`.
 const PASSES_ON_FOLLOWER: u64 = 2 * PASSES_UNTIL_RETURN;
-/// A member that responds may still never return its jobs, as after a restart without the setting.
+/// A member that responds may still never return its jobs, as after a restart with such a version.
 const PASSES_FOR_OTHER_OWNER: u64 = 20 * PASSES_UNTIL_RETURN;
 /// A member counts as missing after this many passes without a response. A busy one can miss a few probes.
 const PASSES_UNTIL_MISSING: u64 = 10;

@@ -1,73 +1,65 @@
 //! Lists the holds of jobs once a second, for the metrics and for `/status`, and returns the jobs that no worker has
-//! confirmed in time.
+//! confirmed in time. The settings of the server do not matter, so a restore or a removed name strands no job.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::Instant;
 
-use futures::future::join_all;
-use kvs_commands::holds::{Fate, Holds, Owner, Page};
+use kvs_commands::holds::{Fate, Holds, Owner};
 use kvs_commands::{Batch, Failure};
 use kvs_engine::LogThrottle;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::group_view::GroupView;
+use kvs_protocol::shards::Slots;
 
 use super::hold_ages::{Due, HoldAges, Listing, MAX_RETURNS};
+use super::hold_index::HoldIndex;
+use super::seconds::next_second;
 use crate::shared::Shared;
 use crate::shared::redelivery::Redelivery;
-
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Up to this many unused queues stay in the index. That saves two writes for each job of a quiet queue, and an import
-/// may bring the index before the holds.
-const MAX_UNUSED_QUEUES: usize = 256;
-/// This many changes are submitted together, so that they share a commit.
-const CHANGES_AT_ONCE: usize = 64;
 
 /// Runs until the task is aborted.
 pub(super) async fn run(shared: &Shared) {
     let Some(redelivery) = shared.redelivery.get() else { return };
-    let databases = redelivery.databases();
-    let ages = HoldAges::new(redelivery.owner);
-    let mut sweeper = Sweeper { shared, redelivery, ages, failures: LogThrottle::default() };
+    let mut sweeper = Sweeper {
+        shared,
+        redelivery,
+        index: HoldIndex::new(shared),
+        ages: HoldAges::new(redelivery.owner),
+        failures: LogThrottle::default(),
+        has_warned_of_shards: false,
+    };
     loop {
-        sweeper.pass(&databases).await;
-        tokio::time::sleep(INTERVAL).await;
-    }
-}
-
-/// The queues in the index of a database.
-pub(super) async fn list(shared: &Shared, database: u8) -> Result<Vec<Holds>, Failure> {
-    let mut queues = Vec::new();
-    let mut cursor = 0;
-    loop {
-        let page = Page::of(shared.run_own(|scripts| Batch::list_holds(database, cursor, scripts)).await?)?;
-        queues.extend(page.queues);
-        cursor = page.next;
-        if cursor == 0 {
-            return Ok(queues);
-        }
+        sweeper.pass().await;
+        next_second().await;
     }
 }
 
 struct Sweeper<'a> {
     shared: &'a Shared,
     redelivery: &'a Redelivery,
+    index: HoldIndex<'a>,
     ages: HoldAges,
     failures: LogThrottle,
+    has_warned_of_shards: bool,
 }
 
 impl Sweeper<'_> {
-    async fn pass(&mut self, databases: &BTreeSet<u8>) {
+    async fn pass(&mut self) {
         let server = self.shared.handler.server_info();
         let group = server.group();
+        self.redelivery.absence.record(&group, Instant::now());
         if group.has_lost_group() || group.is_sealed() {
             return self.ages.restart();
         }
+        if server.shards.as_ref().is_some_and(|shards| shards.is_split() && shards.status().slots != Slots::all()) {
+            return self.warn_of_shards();
+        }
+
         let (mut queues, mut is_complete) = (Vec::new(), true);
-        for database in databases {
-            match list(self.shared, *database).await {
+        for database in self.index.databases() {
+            match self.index.list(database).await {
                 Ok(listed) => queues.extend(listed),
                 Err(failure) => {
-                    self.report(*database, "cannot read the hash kvs:redeliver, so no held job returns", &failure);
+                    self.report(database, "cannot read the hash kvs:redeliver, so no held job returns", &failure);
                     is_complete = false;
                 }
             }
@@ -84,12 +76,23 @@ impl Sweeper<'_> {
         for of_queue in due.chunk_by(|one, next| one.receipt.queue == next.receipt.queue) {
             self.return_jobs(of_queue).await;
         }
-        queues.retain(Holds::is_unused);
-        let surplus = queues.get(MAX_UNUSED_QUEUES..).filter(|_| group.may_write()).unwrap_or_default();
-        for unused in surplus.chunks(CHANGES_AT_ONCE) {
-            // After a failure, the next pass finds the queue again.
-            join_all(unused.iter().map(|it| self.shared.run_own(|scripts| Batch::unlist_queue(&it.queue, scripts))))
-                .await;
+        self.index.update(&queues, group.may_write()).await;
+    }
+
+    /// An import can bring an index to a shard that lacks the slots of its queues.
+    fn warn_of_shards(&mut self) {
+        let shards = self.shared.handler.server_info().shards.as_ref();
+        let serves = shards.is_some_and(|shards| !shards.status().slots.is_empty());
+        if serves
+            && !self.has_warned_of_shards
+            && let Some(&database) = self.index.databases().first()
+        {
+            self.has_warned_of_shards = true;
+            tracing::warn!(
+                database,
+                "held jobs do not return in a store with several shards; for each queue in the hash kvs:redeliver, push \
+                 the values of {{KEY}}:held to the queue, and then delete these hashes"
+            );
         }
     }
 

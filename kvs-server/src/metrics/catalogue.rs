@@ -282,18 +282,18 @@ catalogue! {
     QUEUE_GROUP_PENDING = gauge("kvs_queue_group_pending_entries", Count, &["db", "key", "group"],
         "Entries of a stream that a consumer group has received, but not acknowledged.", "Do the consumers finish their entries?");
     QUEUE_HELD = gauge("kvs_queue_held_jobs", Count, &["db", "key"],
-        "Jobs that were popped from a key or prefix that the setting redeliver names, and are not yet confirmed.",
+        "Jobs that were popped, and are not yet confirmed. The label key is a name in the setting redeliver, the usual name of a library's queues, or * for all other queues.",
         "How many jobs are on their way to a worker?");
     QUEUE_RETURNED = counter("kvs_queue_returned_jobs_total", Count, &["db", "key"],
-        "Held jobs that have returned to their queue. The count is stored, so a new leader continues it.",
+        "Held jobs that have returned to their queue since the start of this server.",
         "How many jobs may have run twice?");
     QUEUE_ABANDONED = gauge("kvs_queue_abandoned_jobs", Count, &["db", "key"],
         "Jobs that no longer return, and wait in {KEY}:abandoned.", "Does a job end its workers?");
     QUEUE_PROTECTED = counter("kvs_queue_protected_pops_total", Count, &["db", "key"],
-        "Jobs that clients of this server have popped with a hold, for each name in the setting redeliver. Every member has this metric.",
-        "Does each name match a queue?");
+        "Jobs that clients of this server have popped with a hold. Every member has this metric.",
+        "Are the jobs of each queue protected?");
     QUEUE_UNHELD = counter("kvs_queue_unheld_jobs_total", Count, &[],
-        "Jobs that clients of this server have popped without the hold that redeliver asks for: it did not fit, its key has another type, or the leader is too old.",
+        "Jobs that clients of this server have popped without their hold: it did not fit, its key has another type, or the leader is too old.",
         "Could a fault have lost jobs?");
 
     ARCHIVE_TIMESTAMP = gauge("kvs_archive_timestamp_seconds", Timestamp, &[],

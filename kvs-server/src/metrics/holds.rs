@@ -1,13 +1,16 @@
 //! Holds the latest count of held jobs, counts the pops that have got a hold, and exports both.
 //!
-//! Invariant: the queues of a prefix are summed, so clients can't add series, and no key shows that the user has not named.
+//! A queue counts for each name in the setting `redeliver` that stands for it. Any other queue counts for the
+//! [usual name](usual_name) of its library, or for `*`. These rows appear with their first hold.
+//!
+//! Invariant: only those names are labels, so the series are bounded, and no key of a client shows.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use kvs_commands::holds::{Holds, Queue};
+use kvs_commands::holds::{Holds, Queue, usual_name};
 use kvs_engine::LogThrottle;
 use kvs_protocol::status::{HeldJobs, Redelivered};
 
@@ -16,50 +19,63 @@ use super::queues::{MAX_AGE, label};
 use super::registry::Builder;
 use crate::settings::queues::{Queues, covers};
 
-#[derive(Clone)]
-struct Count {
-    at: Instant,
-    /// One for each name.
-    jobs: Vec<HeldJobs>,
-    is_exported: bool,
-}
+const OTHER_QUEUES: &str = "*";
 
 #[derive(Default)]
 pub(crate) struct HoldMetrics {
-    /// The setting `redeliver`, each name with the pops of this server's clients that have got a hold.
-    names: OnceLock<BTreeMap<(u8, String), AtomicU64>>,
     /// The lock is never held during I/O.
-    latest: Mutex<Option<Count>>,
+    counts: Mutex<Counts>,
     unheld: AtomicU64,
     unheld_warnings: LogThrottle,
 }
 
+#[derive(Default)]
+struct Counts {
+    /// The setting `redeliver`.
+    names: Queues,
+    rows: BTreeMap<(u8, String), Row>,
+    /// [`Holds::returned`] of the latest list. The store forgets it when the queue leaves the index.
+    returned: BTreeMap<Queue, u64>,
+    listed_at: Option<Instant>,
+    is_exported: bool,
+}
+
+#[derive(Default)]
+struct Row {
+    /// The pops of this server's clients that have got a hold.
+    protected: u64,
+    jobs: HeldJobs,
+}
+
 impl HoldMetrics {
-    pub(crate) fn enable(&self, names: Queues) {
-        self.names.get_or_init(|| names.into_iter().map(|name| (name, AtomicU64::new(0))).collect());
+    pub(crate) fn set_names(&self, names: Queues) {
+        let rows = names.iter().map(|name| (name.clone(), Row::default())).collect();
+        *self.counts() = Counts { names, rows, ..Counts::default() };
     }
 
     pub(crate) fn set(&self, queues: &[Holds], is_exported: bool) {
-        let sum = |name| {
-            let covered = queues.iter().filter(|holds| covers(name, holds.queue.database, &holds.queue.name));
-            covered.fold(HeldJobs::default(), |sum, holds| HeldJobs {
-                held: sum.held + holds.held,
-                returned: sum.returned.saturating_add(holds.returned),
-                abandoned: sum.abandoned + holds.abandoned,
-            })
-        };
-        let jobs = self.names.get().into_iter().flat_map(BTreeMap::keys).map(sum).collect();
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(Count { at: Instant::now(), jobs, is_exported });
+        let mut counts = self.counts();
+        for Row { jobs, .. } in counts.rows.values_mut() {
+            *jobs = HeldJobs { returned: jobs.returned, ..HeldJobs::default() };
+        }
+
+        for holds in queues {
+            let counted = counts.returned.get(&holds.queue).copied().unwrap_or(0);
+            counts.update(&holds.queue, |Row { jobs, .. }| {
+                jobs.held += holds.held;
+                jobs.returned = jobs.returned.saturating_add(holds.returned.saturating_sub(counted));
+                jobs.abandoned += holds.abandoned;
+            });
+        }
+
+        counts.returned = queues.iter().map(|holds| (holds.queue.clone(), holds.returned)).collect();
+        counts.listed_at = Some(Instant::now());
+        counts.is_exported = is_exported;
     }
 
     /// Counts a job that a worker has got with a hold.
     pub(crate) fn record_protected(&self, queue: &Queue) {
-        for (name, pops) in self.names.get().into_iter().flatten() {
-            if covers(name, queue.database, &queue.name) {
-                pops.fetch_add(1, Ordering::Relaxed);
-            }
-        }
+        self.counts().update(queue, |row| row.protected += 1);
     }
 
     /// Counts a job that a worker has got without a hold.
@@ -74,40 +90,64 @@ impl HoldMetrics {
         }
     }
 
-    fn latest(&self) -> Option<Count> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|count| count.at.elapsed() < MAX_AGE)
-    }
-
-    /// Describes the names for `/status`.
+    /// Describes the rows for `/status`.
     pub(crate) fn status(&self) -> Option<Vec<Redelivered>> {
-        let mut jobs = self.latest().into_iter().flat_map(|count| count.jobs);
-        let describe = |((database, key), pops): (&(u8, String), &AtomicU64)| Redelivered {
+        let counts = self.counts();
+        let describe = |((database, key), row): (&(u8, String), &Row)| Redelivered {
             database: *database,
             key: label(key.as_bytes()),
-            jobs: jobs.next(),
-            protected: Some(pops.load(Ordering::Relaxed)),
+            jobs: counts.is_recent().then_some(row.jobs),
+            protected: Some(row.protected),
         };
-        Some(self.names.get()?.iter().map(describe).collect())
+        (!counts.rows.is_empty()).then(|| counts.rows.iter().map(describe).collect())
     }
 
     /// Registers the values of one scrape.
     pub(super) fn export(&self, to: &Builder) {
-        let Some(names) = self.names.get() else { return };
-        to.counter(&QUEUE_UNHELD).inc_by(self.unheld.load(Ordering::Relaxed));
+        let counts = self.counts();
+        let unheld = self.unheld.load(Ordering::Relaxed);
+        if counts.rows.is_empty() && unheld == 0 {
+            return;
+        }
+        let labels_of = |(database, key): &(u8, String)| [database.to_string(), label(key.as_bytes())];
+
+        to.counter(&QUEUE_UNHELD).inc_by(unheld);
         let protected = to.counters(&QUEUE_PROTECTED);
-        for ((database, key), pops) in names {
-            let labels = [database.to_string(), label(key.as_bytes())];
-            protected.with_label_values(&labels).inc_by(pops.load(Ordering::Relaxed));
+        for (name, row) in &counts.rows {
+            protected.with_label_values(&labels_of(name)).inc_by(row.protected);
         }
 
-        let Some(Count { jobs, is_exported: true, .. }) = self.latest() else { return };
+        if !counts.is_exported || !counts.is_recent() {
+            return;
+        }
         let (held, returned, abandoned) =
             (to.gauges(&QUEUE_HELD), to.counters(&QUEUE_RETURNED), to.gauges(&QUEUE_ABANDONED));
-        for ((database, key), jobs) in names.keys().zip(jobs) {
-            let labels = [database.to_string(), label(key.as_bytes())];
+        for (name, Row { jobs, .. }) in &counts.rows {
+            let labels = labels_of(name);
             held.with_label_values(&labels).set(jobs.held.cast_signed());
             returned.with_label_values(&labels).inc_by(jobs.returned);
             abandoned.with_label_values(&labels).set(jobs.abandoned.cast_signed());
         }
+    }
+
+    fn counts(&self) -> MutexGuard<'_, Counts> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Counts {
+    /// Changes each row for which a queue counts.
+    fn update(&mut self, Queue { database, name: key }: &Queue, change: impl Fn(&mut Row)) {
+        let mut names: Vec<_> = self.names.iter().filter(|name| covers(name, *database, key)).cloned().collect();
+        if names.is_empty() {
+            names.push((*database, usual_name(key).unwrap_or(OTHER_QUEUES).to_owned()));
+        }
+        for name in names {
+            change(self.rows.entry(name).or_default());
+        }
+    }
+
+    fn is_recent(&self) -> bool {
+        self.listed_at.is_some_and(|at| at.elapsed() < MAX_AGE)
     }
 }

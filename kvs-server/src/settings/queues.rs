@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kvs_protocol::config::MemberList;
 use kvs_protocol::limits::DATABASES;
-use kvs_protocol::queues::split_name;
+use kvs_protocol::queues::{NO_DEFAULT_HOLDS, split_name, stands_for};
 use kvs_protocol::secrets::shown;
 
 /// Each queue costs a read in every second, and a series in Prometheus.
@@ -19,7 +19,7 @@ pub(crate) type Queues = BTreeSet<(u8, String)>;
 /// # Errors
 /// A message that names the setting and the invalid item.
 pub(crate) fn parse(list: Option<&MemberList>) -> Result<Queues, String> {
-    let queues = parse_names("queues", list)?;
+    let queues = parse_names("queues", items(list))?;
     match queues.iter().find(|(_, key)| key.contains('*')) {
         Some((_, key)) => Err(format!("queues takes keys, not patterns; list each key of '{key}'")),
         None => Ok(queues),
@@ -28,7 +28,7 @@ pub(crate) fn parse(list: Option<&MemberList>) -> Result<Queues, String> {
 
 /// Like [`parse`], for `redeliver`. A prefix keeps its `*`.
 pub(crate) fn parse_redeliver(list: Option<&MemberList>, has_shards: bool) -> Result<Queues, String> {
-    let names = parse_names("redeliver", list)?;
+    let names = parse_names("redeliver", items(list).filter(|item| *item != NO_DEFAULT_HOLDS))?;
     if has_shards && !names.is_empty() {
         return Err(
             "redeliver does not work in a store with shards; remove it, or give the jobs their own store".into()
@@ -46,14 +46,21 @@ pub(crate) fn parse_redeliver(list: Option<&MemberList>, has_shards: bool) -> Re
     Ok(names)
 }
 
-/// Whether a name of `redeliver` stands for a key.
-pub(crate) fn covers((own_database, name): &(u8, String), database: u8, key: &[u8]) -> bool {
-    let prefix = name.strip_suffix('*');
-    *own_database == database && prefix.map_or(key == name.as_bytes(), |prefix| key.starts_with(prefix.as_bytes()))
+/// Whether `redeliver` leaves the holds of the known libraries on.
+pub(crate) fn keeps_default_holds(list: Option<&MemberList>) -> bool {
+    items(list).all(|item| item != NO_DEFAULT_HOLDS)
 }
 
-fn parse_names(setting: &str, list: Option<&MemberList>) -> Result<Queues, String> {
-    let items = list.into_iter().flat_map(|list| &list.0).filter(|item| !item.is_empty());
+/// Whether a name of `redeliver` stands for a key.
+pub(crate) fn covers((own_database, name): &(u8, String), database: u8, key: &[u8]) -> bool {
+    *own_database == database && stands_for(name, key)
+}
+
+fn items(list: Option<&MemberList>) -> impl Iterator<Item = &str> {
+    list.into_iter().flat_map(|list| &list.0).map(String::as_str).filter(|item| !item.is_empty())
+}
+
+fn parse_names<'a>(setting: &str, items: impl Iterator<Item = &'a str>) -> Result<Queues, String> {
     let queues: Queues = items.map(|item| queue_of(setting, item)).collect::<Result<_, _>>()?;
     if queues.len() > MAX_QUEUES {
         return Err(format!("{setting} has {} keys, and the limit is {MAX_QUEUES}; remove some", queues.len()));

@@ -1,4 +1,4 @@
-//! Holds what the connections of a server with the setting `redeliver` share: the names, the ids of holds, and the
+//! Holds what the connections of a server share about held jobs: which pops get a hold, the ids of holds, and the
 //! confirmations that are not yet committed.
 
 use std::collections::BTreeSet;
@@ -9,10 +9,15 @@ use kvs_commands::Command;
 use kvs_commands::holds::{Owner, Receipt};
 use tokio::sync::watch;
 
+use super::absence::Absence;
 use crate::settings::queues::{Queues, covers};
 
 pub(crate) struct Redelivery {
+    /// Whether the jobs of the known libraries are held.
+    holds_by_default: bool,
+    /// The names in the setting `redeliver`.
     names: Queues,
+    pub(crate) absence: Absence,
     /// This server.
     pub(crate) owner: Owner,
     /// Begins at a random number, so that ids differ after a restart.
@@ -23,21 +28,29 @@ pub(crate) struct Redelivery {
 
 impl Redelivery {
     /// `address` is that of this member in its group.
-    pub(crate) fn new(names: Queues, address: Option<&str>) -> Self {
+    pub(crate) fn new(holds_by_default: bool, names: Queues, address: Option<&str>) -> Self {
         let random = u32::try_from(RandomState::new().hash_one(()) >> u32::BITS).expect("32 bits are left");
         let owner = Owner::at(address.unwrap_or_default());
-        Self { names, owner, next_number: random.into(), confirmations: watch::Sender::default() }
+        Self {
+            holds_by_default,
+            names,
+            absence: Absence::default(),
+            owner,
+            next_number: random.into(),
+            confirmations: watch::Sender::default(),
+        }
     }
 
-    /// The databases whose held jobs this server returns.
-    pub(crate) fn databases(&self) -> BTreeSet<u8> {
-        self.names.iter().map(|(database, _)| *database).collect()
+    /// Whether any pop gets a hold.
+    pub(crate) fn holds_jobs(&self) -> bool {
+        self.holds_by_default || !self.names.is_empty()
     }
 
     /// See [`Command::ask_for_hold`].
     pub(crate) fn ask_for_hold(&self, command: &mut Command) -> bool {
-        let is_queue = |database, key: &[u8]| self.names.iter().any(|name| covers(name, database, key));
-        command.ask_for_hold(is_queue, || self.owner.hold_id(self.next_number.fetch_add(1, Ordering::Relaxed)))
+        let is_named = |database, key: &[u8]| self.names.iter().any(|name| covers(name, database, key));
+        let id = || self.owner.hold_id(self.next_number.fetch_add(1, Ordering::Relaxed));
+        command.ask_for_hold(self.holds_by_default, is_named, id)
     }
 
     /// Records that a worker has its job.

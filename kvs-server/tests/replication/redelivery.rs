@@ -1,5 +1,7 @@
-//! With the setting `redeliver`, a popped job returns unless there is evidence that its worker has it.
+//! A popped job returns unless there is evidence that its worker has it. These tests name their queues in `redeliver`.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+mod defaults;
 
 use std::net::{Shutdown, SocketAddr};
 use std::process::Command;
@@ -34,13 +36,17 @@ fn wait_for(client: &mut Client, line: &str, expected: &Reply) {
     poll(&format!("{line} is {expected:?}"), || (client.run(line) == *expected).then_some(()));
 }
 
-/// Sends these lines at once, reads their replies, and disconnects. Returns the last reply.
-fn run_and_leave(addr: SocketAddr, lines: &[&str]) -> Reply {
+/// Sends these lines at once, reads their replies, and resets the connection. Returns the last reply.
+fn run_and_reset(addr: SocketAddr, lines: &[&str]) -> Reply {
     let mut worker = Client::connect(addr);
     worker.send(lines.join("\r\n") + "\r\n");
     let mut replies: Vec<_> = lines.iter().map(|_| worker.reply().unwrap()).collect();
-    worker.disconnect();
+    reset(worker);
     replies.pop().unwrap()
+}
+
+fn reset(client: Client) {
+    socket2::SockRef::from(&client.stream).set_linger(Some(Duration::ZERO)).unwrap();
 }
 
 /// Waits for a confirmation. All earlier ones of this server are then committed too.
@@ -83,12 +89,12 @@ fn check_pops(addr: SocketAddr) {
     client.run("LPUSH queue:short job");
     worker.run("BRPOP queue:short 0");
     worker.run("PING");
-    worker.disconnect();
+    reset(worker);
     wait_for(&mut client, "EXISTS {queue:short}:held queue:short", &Number(0));
 
-    client.run("LPUSH queue:lost closed pipelined");
-    run_and_leave(addr, &["BRPOP queue:lost 0"]);
-    run_and_leave(addr, &["BRPOP queue:lost 0", "PING"]);
+    client.run("LPUSH queue:lost reset pipelined");
+    run_and_reset(addr, &["BRPOP queue:lost 0"]);
+    run_and_reset(addr, &["BRPOP queue:lost 0", "PING"]);
     settle(&mut client);
     assert_eq!(client.run("HLEN {queue:lost}:held"), Number(2));
 }
@@ -132,10 +138,10 @@ fn check_commands_without_holds(addr: SocketAddr) {
     for line in ["LPUSH queue:a 1 2 3", "LPUSH jobs 1", "LPUSH queue:b 1", "SET {queue:b}:held mine", "SET queue:c 1"] {
         client.run(line);
     }
-    run_and_leave(addr, &["RPOP queue:a", "BRPOPLPUSH queue:a running 0", "MULTI", "BRPOP queue:a 0", "EXEC"]);
-    assert_eq!(run_and_leave(addr, &["BRPOP queue:a jobs 0"]), list(&["jobs", "1"]));
-    assert_eq!(run_and_leave(addr, &["BRPOP queue:b 0"]), list(&["queue:b", "1"]));
-    assert!(is_error(&run_and_leave(addr, &["BRPOP queue:c 0"]), "WRONGTYPE"));
+    run_and_reset(addr, &["RPOP queue:a", "BRPOPLPUSH queue:a running 0", "MULTI", "BRPOP queue:a 0", "EXEC"]);
+    assert_eq!(run_and_reset(addr, &["BRPOP queue:a jobs 0"]), list(&["jobs", "1"]));
+    assert_eq!(run_and_reset(addr, &["BRPOP queue:b 0"]), list(&["queue:b", "1"]));
+    assert!(is_error(&run_and_reset(addr, &["BRPOP queue:c 0"]), "WRONGTYPE"));
     assert_eq!(client.run("EXISTS {queue:a}:held {jobs}:held {queue:c}:held"), Number(0));
     assert_eq!(client.run("GET {queue:b}:held"), bulk("mine"));
 }
@@ -172,8 +178,8 @@ fn held_jobs_return_to_their_places_after_a_kill_and_a_restore() {
     for line in ["RPUSH queue:a 1 2 3 4 5", "RPUSH queue:b job", "ZADD schedule 1.5 due 9 later"] {
         client.run(line);
     }
-    run_and_leave(server.addr, &["BLPOP queue:a 0", "BLPOP queue:a 0", "BRPOP queue:a 0", "BRPOP queue:a 0"]);
-    run_and_leave(server.addr, &["BRPOP queue:b 0", "SET queue:b text", "SELECT 1", "LPUSH jobs x", "BRPOP jobs 0"]);
+    run_and_reset(server.addr, &["BLPOP queue:a 0", "BLPOP queue:a 0", "BRPOP queue:a 0", "BRPOP queue:a 0"]);
+    run_and_reset(server.addr, &["BRPOP queue:b 0", "SET queue:b text", "SELECT 1", "LPUSH jobs x", "BRPOP jobs 0"]);
     assert_eq!(client.ask(&POLL), bulk("due"));
     server.kill();
     let restores = ["restore --from backup --data-dir restored", "restore --from backup --data-dir unnamed"];
@@ -185,8 +191,8 @@ fn held_jobs_return_to_their_places_after_a_kill_and_a_restore() {
     let dump = ["dump", "--data-dir", "unnamed", "--prefix", "queue:a"];
     assert_names(&output(command().current_dir(&here).args(dump)).2, &["held jobs", "{queue:a}:held"]);
 
-    let without_setting = Process::start(here.path(), &["--data-dir", "unnamed"]);
     let servers = ["kvs", "restored"].map(|data| Process::start(here.path(), &[FLAGS, &["--data-dir", data]].concat()));
+    let without_holds = Process::start(here.path(), &["--data-dir", "unnamed", "--redeliver", "none"]);
     for server in servers {
         let mut client = Client::connect(server.addr);
         wait_for(&mut client, "KEYS *:held", &list(&[]));
@@ -203,8 +209,11 @@ fn held_jobs_return_to_their_places_after_a_kill_and_a_restore() {
         poll("the metrics have the jobs", || is_reported().then_some(()));
         assert_eq!([client.run("SELECT 1"), client.run("RPOP jobs")], [ok(), bulk("x")]);
     }
-    let warning = "held jobs do not return to queues such as jobs";
-    poll("the server without the setting warns", || without_setting.log().contains(warning).then_some(()));
+
+    let mut client = Client::connect(without_holds.addr);
+    wait_for(&mut client, "LRANGE queue:a 0 -1", &list(&["1", "2", "3", "4", "5"]));
+    client.run("SELECT 1");
+    wait_for(&mut client, "KEYS *", &list(&["jobs"]));
 }
 
 #[test]
@@ -233,7 +242,7 @@ fn a_follower_that_responds_returns_the_jobs_of_its_own_clients() {
     let [leader, owner, _] = members.by_role();
     let mut client = Client::connect(members.addrs[leader]);
     client.run("LPUSH queue:a job");
-    run_and_leave(members.addrs[owner], &["BRPOP queue:a 0"]);
+    run_and_reset(members.addrs[owner], &["BRPOP queue:a 0"]);
 
     // With these pauses, the leader's passes are ahead of the follower's.
     for _ in 0..2 {
@@ -325,21 +334,6 @@ fn a_blocking_pop_takes_nothing_for_a_client_that_has_closed_its_side() {
 }
 
 #[test]
-fn a_short_index_keeps_its_queues_for_holds_that_an_import_brings_later() {
-    let here = tempfile::tempdir().unwrap();
-    let server = Process::start(here.path(), FLAGS);
-    let mut client = Client::connect(server.addr);
-    let fields: Vec<_> = (0..300).map(|queue| format!("queue:{queue} 0")).collect();
-    client.run(&format!("HSET kvs:redeliver {}", fields.join(" ")));
-    wait_for(&mut client, "HLEN kvs:redeliver", &Number(256));
-
-    let Reply::Bulk(queue) = client.run("HRANDFIELD kvs:redeliver") else { panic!("the index is empty") };
-    client.run(&format!("HSET {{{}}}:held 1:1:1:right job", queue.escape_ascii()));
-    let held = r#"held_jobs{db="0",key="queue:*"} 1"#.to_owned();
-    poll("the hold is found", || queue_series(&server).contains(&held).then_some(()));
-}
-
-#[test]
 fn malformed_names_and_shards_are_refused() {
     let here = tempfile::tempdir().unwrap();
     let cases: [(&[&str], _); 5] = [
@@ -365,7 +359,7 @@ fn a_job_that_ends_its_workers_is_abandoned_after_three_returns() {
     let mut client = Client::connect(server.addr);
     client.run("LPUSH queue:a poison");
     for _ in 0..4 {
-        assert_eq!(run_and_leave(server.addr, &["BRPOP queue:a 0"]), list(&["queue:a", "poison"]));
+        assert_eq!(run_and_reset(server.addr, &["BRPOP queue:a 0"]), list(&["queue:a", "poison"]));
     }
     wait_for(&mut client, "LRANGE {queue:a}:abandoned 0 -1", &list(&["poison"]));
     assert_eq!(client.run("RPOP queue:a"), Nil);
@@ -395,7 +389,7 @@ fn drain_a_full_volume(members: &Members) {
     };
 
     fill();
-    run_and_leave(addr, &["BRPOP queue:lost 0"]);
+    run_and_reset(addr, &["BRPOP queue:lost 0"]);
     poll("the job returns", || {
         fill();
         (client.run("LLEN queue:lost") == Number(1)).then_some(())

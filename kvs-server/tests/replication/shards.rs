@@ -46,6 +46,28 @@ fn the_number_of_shards_changes_under_load_and_no_request_is_refused() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn held_jobs_return_before_the_first_slot_moves() {
+    let store = Store::new(1, None);
+    store.start();
+    let mut client = store.connect(0);
+    let queues = ["queue:a", "queue:b", "queue:c", "queue:d"];
+    for queue in queues {
+        client.run(&format!("HSET {{{queue}}}:held 1:1:1:right job"));
+        client.run(&format!("HSET kvs:redeliver {queue} 0"));
+    }
+    client.run("RPUSH {queue:a}:abandoned poison");
+
+    store.settle(3);
+    let mut router = Router::new(&store);
+    for queue in queues {
+        assert_eq!(router.run(&format!("RPOP {queue}")), bulk("job"));
+    }
+    assert_eq!(router.run("RPOP {queue:a}:abandoned"), bulk("poison"));
+    assert_eq!(router.run("EXISTS kvs:redeliver"), Reply::Number(0));
+}
+
+#[test]
 #[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn shards_of_distant_members_change_their_number_while_leaders_are_killed() {
     Network::with(|network| {

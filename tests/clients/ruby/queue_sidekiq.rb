@@ -4,6 +4,7 @@
 # The program starts a Sidekiq process, which loads this file for its jobs.
 require "sidekiq"
 require "sidekiq/api"
+require "sidekiq/scheduled"
 
 Redis.silence_deprecations = true
 Sidekiq.options[:poll_interval_average] = 0.1
@@ -69,6 +70,21 @@ def check_recovery
   abort "the unfinished job does not return" unless Sidekiq::Queue.new.map(&:jid) == [id]
 end
 
+# Takes a scheduled job as Sidekiq's poller does, which then fails to push it.
+def check_hold_of_poll
+  Order.perform_in(3600, 105)
+  script = Sidekiq::Scheduled::Enq::LUA_ZPOPBYSCORE
+  Sidekiq.redis do |redis|
+    [[:eval, script], [:evalsha, redis.script(:load, script)]].each do |call, name|
+      job = redis.public_send(call, name, keys: ["schedule"], argv: ["+inf"])
+      abort "#{call} takes its job without a hold" unless job && redis.hvals("{schedule}:held") == [job]
+      redis.del("{schedule}:held")
+      redis.zadd("schedule", 1, job)
+    end
+    redis.del("schedule")
+  end
+end
+
 def check_clean_up
   Order.perform_in(3600, 104)
   [Sidekiq::Queue, Sidekiq::ScheduledSet, Sidekiq::DeadSet].each do |kind|
@@ -92,5 +108,6 @@ if $PROGRAM_NAME == __FILE__
   abort "processed, failed and enqueued jobs, and processes: #{counts}" unless counts == [105, 3, 0, 0]
   check_recovery
   check_clean_up
+  check_hold_of_poll if Sidekiq.redis(&:info).key?("store_id")
   puts "Sidekiq #{Sidekiq::VERSION}: all well"
 end

@@ -1,4 +1,4 @@
-// Shows the depth of the named queues, and how it has changed while the page was open. Also shows their held jobs.
+// Shows the depth of the named queues, and how it has changed while the page was open. Also shows the held jobs.
 //
 // Invariant: the history covers at most HISTORY_MS.
 
@@ -13,7 +13,8 @@ const HISTORY_MS = 300_000;
 const TREND_MS = 60_000;
 const [WIDTH, HEIGHT] = [100, 20];
 const ABOUT_POPS =
-  "Pops are the protected ones through this server, since its start. If they stay 0 on all members, check the name.";
+  "Pops are the protected ones through this server, since its start. If they stay 0 on all members, check the name. " +
+  "The name * stands for all other queues.";
 
 /** The name as in the settings. @param {{database: number, key: string}} queue */
 const nameOf = ({ database, key }) => (database || key.includes("=") ? `db${database}=${key}` : key);
@@ -54,7 +55,7 @@ export class QueueHistory {
       [],
       rows.length > 0 && table(["key", "waiting", "trend", ""], rows),
       hasUnknown && element("p", "muted", `A key is unknown if ${causes}.`),
-      redeliver && table(["redeliver", "pops", "held", "returned", "abandoned"], redeliver.map(heldJobs)),
+      redeliver && table(["protected", "pops", "held", "returned", "abandoned"], redeliver.map(heldJobs)),
       redeliver && element("p", "muted", ABOUT_POPS),
     );
   }
