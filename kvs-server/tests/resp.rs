@@ -603,7 +603,7 @@ fn clients_that_read_nothing_use_little_memory() {
         // Three cases: a response as large as its request, a large response to a short command, and responses that the
         // server generates without the engine.
         command(&["ECHO", &value]),
-        command(&[&["MGET"][..], &["large"; 1000]].concat()),
+        command(&[&["MGET"][..], &["large"; 10]].concat()),
         command(&["COMMAND"]).repeat(1000),
     ];
     for asked in greedy {

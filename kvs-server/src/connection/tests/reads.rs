@@ -189,15 +189,11 @@ async fn only_a_round_loads_a_journal() {
 }
 
 #[tokio::test]
-async fn large_commands_still_run_one_key_at_a_time() {
+async fn an_mget_beyond_the_memory_of_a_reply_is_refused_whole() {
     let mut fixture = Fixture::new().await;
-    assert_eq!(fixture.ask(&format!("EXISTS{}", " k".repeat(10_001))).await, ":10001 ");
-
-    let long = "v".repeat(LONG_BYTES);
-    fixture.ask(&format!("SET long {long}")).await;
-    fixture.take_jobs();
-    assert!(fixture.ask("MGET long long").await == format!("*2 {}", format!("${LONG_BYTES} {long} ").repeat(2)));
-    assert_eq!(fixture.take_jobs(), 2);
+    fixture.ask(&format!("SET long {}", "v".repeat(LONG_BYTES))).await;
+    let reply = fixture.ask("MGET long long long").await;
+    assert!(reply.starts_with("-ERR") && reply.contains("MGET changed nothing"), "{reply:.200}");
 }
 
 #[tokio::test]
