@@ -33,7 +33,7 @@ struct Switched {
     held: Arc<Mutex<Option<Held>>>,
     /// If this is `Some`, enqueued operations stay here until the server requests a commit.
     uncommitted: Option<Arc<Mutex<Held>>>,
-    /// A clear blocks at this barrier twice: when it begins, and before it ends.
+    /// A clear of database 0 blocks at this barrier twice: when it begins, and before it ends.
     clears: Option<Arc<Barrier>>,
 }
 
@@ -100,8 +100,9 @@ impl KvsEngine for Switched {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        // A `clear` scans for the keys that it removes.
-        if let Some(meeting) = self.clears.as_ref().filter(|_| scan.max_keys == CLEAR_BATCH_KEYS && !scan.values) {
+        // A `clear` scans for the keys that it removes. Only those of database 0 have no prefix.
+        let is_clear = scan.max_keys == CLEAR_BATCH_KEYS && !scan.values && scan.prefix.is_empty();
+        if let Some(meeting) = self.clears.as_ref().filter(|_| is_clear) {
             meeting.wait();
             meeting.wait();
         }
@@ -432,6 +433,18 @@ fn a_second_clear_gets_busy_and_blocks_no_other_request() {
     let (meeting, server, mut first) = clearing();
     assert_eq!(code_of(&Wire::connect(server.addr).ask(r#"{"clear":{}}"#)), "busy");
     assert_eq!(Wire::connect(server.addr).ask(r#"{"count":{}}"#), r#"{"ok":0}"#);
+    meeting.wait();
+    assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
+    server.stop().unwrap();
+}
+
+#[test]
+fn clears_of_different_databases_run_together() {
+    let (meeting, server, mut first) = clearing();
+    let mut second = Wire::connect(server.addr);
+    assert_eq!(second.ask(r#"{"set":{"key":"k","value":"v"},"db":1}"#), r#"{"ok":null}"#);
+    assert_eq!(second.ask(r#"{"clear":{},"db":1}"#), r#"{"ok":null}"#);
+    assert_eq!(second.ask(r#"{"count":{},"db":1}"#), r#"{"ok":0}"#);
     meeting.wait();
     assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
     server.stop().unwrap();

@@ -32,7 +32,8 @@ pub(super) struct AllKeys {
     pub(super) flushes: Arc<Flushes>,
     shards: Option<Arc<Shards>>,
     cursors: Cursors,
-    clear_lock: ClearLock,
+    /// One for each database.
+    clear_locks: [ClearLock; DATABASES as usize],
     allows_flush: bool,
     log: Option<GroupLog>,
     events: Arc<RecentEvents>,
@@ -55,7 +56,7 @@ impl AllKeys {
             store,
             shards,
             cursors: Cursors::default(),
-            clear_lock: ClearLock::default(),
+            clear_locks: Default::default(),
             allows_flush,
             log,
             events: Arc::clone(&server.events),
@@ -158,8 +159,8 @@ impl AllKeys {
         self.flushes.remove(database, prefix)
     }
 
-    /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
-    /// response is sent, so that the client may then send the next `clear`.
+    /// Takes the locks of the databases, and logs the flush before it can be interrupted. The caller releases the locks
+    /// before the response is sent, so that the client may then send the next `clear`.
     fn begin_flush(&self, database: Option<u8>, has_prefix: bool, peer: &Peer) -> Result<impl Sized> {
         if !self.allows_flush {
             let message = "this store forbids flushes with allowFlush: false; remove single keys";
@@ -172,7 +173,12 @@ impl AllKeys {
             ));
         }
         let busy = || WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later");
-        let guard = self.clear_lock.acquire().ok_or_else(busy)?;
+        let locks = match database {
+            Some(database) => std::slice::from_ref(&self.clear_locks[usize::from(database)]),
+            None => &self.clear_locks,
+        };
+        let guards: Vec<_> = locks.iter().map(ClearLock::acquire).collect::<Option<_>>().ok_or_else(busy)?;
+
         let keys = match (database, has_prefix) {
             (None, _) => "all keys of all databases",
             (Some(_), false) => "all keys of a database",
@@ -182,7 +188,7 @@ impl AllKeys {
         if !has_prefix {
             self.record_flush(database)?;
         }
-        Ok(guard)
+        Ok(guards)
     }
 
     /// Marks a flush in the log of the group. If that is not possible, only this server has the flush among its events.

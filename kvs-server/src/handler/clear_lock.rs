@@ -1,4 +1,4 @@
-//! Allows only one `clear` request to run at a time.
+//! Allows only one `clear` request of a database to run at a time.
 //!
 //! Invariant: a second `clear` waits for the lock only if it arrives within [`CLEARS_TOGETHER`] after the running
 //! `clear` began. A later request is refused at once. A waiting `clear` blocks its thread, and is refused once the
