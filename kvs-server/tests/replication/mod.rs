@@ -24,6 +24,7 @@ mod members;
 mod native;
 mod neighbours;
 mod network;
+mod old_data;
 mod one_server;
 mod only_member;
 mod paged_strings;
