@@ -121,7 +121,7 @@ impl Scene {
     /// The content of a new store that is restored to a point.
     fn restored(&self, until: &str) -> Vec<String> {
         self.succeed(&format!("kvs-server restore --from TARGET --until {until} --data-dir copy"));
-        let content = content(&Server::start(&self.path("copy")));
+        let content = content(&Server::start_scratch(&self.path("copy")));
         fs::remove_dir_all(self.path("copy")).unwrap();
         content
     }

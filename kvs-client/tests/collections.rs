@@ -347,7 +347,8 @@ fn a_server_without_collections_is_named_as_the_cause() {
 
 #[test]
 fn an_export_of_a_prefix_fails_for_the_held_jobs_of_its_queues() {
-    let (server, _directory) = server();
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start_scratch(directory.path());
     run_commands(
         server.addr,
         "SELECT 2\nHSET kvs:redeliver mail 0 idle 0\nHSET {mail}:held 1:1:1:right a 1:2:2:right b",

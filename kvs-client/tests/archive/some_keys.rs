@@ -105,7 +105,7 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
 #[test]
 fn a_restore_names_the_held_jobs_of_its_queues() {
     let scene = Scene::new(None);
-    let server = scene.member("data");
+    let server = Server::start_scratch(&scene.path("data"));
     let mut client = Client::connect(server.addr);
     let holds = ["HSET kvs:redeliver mail 0", "HSET {mail}:held 1:1:1:right held"];
     for line in holds.into_iter().chain(["RPUSH mail waiting", "RPUSH other job", "SET {mail}:count 1"]) {

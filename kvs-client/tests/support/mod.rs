@@ -180,6 +180,17 @@ impl Server {
         Self { addr: process.addr, process }
     }
 
+    /// Like [`start`](Self::start), as a scratch store, which leaves held jobs and their index alone.
+    pub fn start_scratch(directory: &Path) -> Self {
+        let mut command = clean_command(server_program());
+        command
+            .env(kvs_objects::selection::VARIABLE, "{}")
+            .args(["--addr", "127.0.0.1:0", "--data-dir"])
+            .arg(directory);
+        let process = ServerProcess::spawn(&mut command);
+        Self { addr: process.addr, process }
+    }
+
     /// Like [`start_with`](Self::start_with), for the member of `group` with this number.
     pub fn start_member(directory: &Path, group: &Group, number: usize, flags: &[&str]) -> Self {
         let mut all = group.flags(number);
