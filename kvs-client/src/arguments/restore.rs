@@ -22,10 +22,10 @@ pub(crate) struct KeyFlags {
     /// Restore only those of the keys that changed between --until and this time, as during a bad deploy
     #[arg(long, value_name = "TIME", env = "KVS_RESTORE_CHANGED_UNTIL", value_parser = time::parse, requires = "until")]
     pub(crate) changed_until: Option<u64>,
-    /// Exit with 0 although --changed-until and --replace leave alone the keys that were written after that time
+    /// Exit with 0 although --changed-until leaves alone the keys that were written after that time
     #[arg(long, env = "KVS_RESTORE_KEEP_LATER_WRITES", value_parser = BoolishValueParser::new())]
     pub(crate) keep_later_writes: bool,
-    /// With --changed-until and --replace, also replace the keys that were written after that time
+    /// With --changed-until, also restore the keys that were written or removed after that time
     #[arg(long, env = "KVS_RESTORE_UNDO_LATER_WRITES", value_parser = BoolishValueParser::new())]
     undo_later_writes: bool,
     /// Put this prefix before each restored key, so that it lies beside the present one
@@ -60,7 +60,7 @@ impl KeyFlags {
 
     /// Whether the keys that were written after `--changed-until` are left alone.
     pub(crate) const fn spares_later_writes(&self) -> bool {
-        self.overwrites() && self.changed_until.is_some() && !self.undo_later_writes
+        self.new_prefix.is_none() && self.changed_until.is_some() && !self.undo_later_writes
     }
 
     /// The keys to restore. Only the flag `--db` selects a whole database; `KVS_DB` and a URL don't.
@@ -86,10 +86,10 @@ impl KeyFlags {
                 return Err(Error::Usage("give --keep-later-writes or --undo-later-writes, not both".into()));
             }
         };
-        if self.overwrites() && self.changed_until.is_some() {
+        if self.new_prefix.is_none() && self.changed_until.is_some() {
             return Ok(());
         }
-        Err(Error::Usage(format!("{flag} needs --changed-until and --replace, and doesn't go with --as")))
+        Err(Error::Usage(format!("{flag} needs --changed-until, and doesn't go with --as")))
     }
 }
 

@@ -155,7 +155,8 @@ fn shards_keep_later_writes_and_json_lists_their_keys() {
     // The writes of the first restore are later writes too.
     let again = scene.run(&line);
     let listed: Value = serde_json::from_str(again.text()).unwrap();
-    assert!(again.code == Some(1) && listed["leftAlone"].as_array().unwrap().len() == 4, "{again:?}");
+    assert!(again.code == Some(0) && listed["leftAlone"].as_array().unwrap().len() == 4, "{again:?}");
+    assert_eq!([&listed["restored"], &listed["done"]], [&json!(0), &json!(true)]);
 }
 
 #[test]
@@ -181,16 +182,50 @@ fn later_writes_are_kept_only_with_the_current_archive_of_the_store() {
     let refusal = |line: &str| scene.run(line).errors;
     assert!(refusal(&line.replace("TARGET", "outdated")).contains("the archive lacks the last writes"));
     for flag in ["--keep-later-writes", "--undo-later-writes"] {
-        assert!(refusal(&line.replace("--replace", flag)).contains("needs --changed-until and --replace"));
+        assert!(refusal(&format!("{line} {flag} --as old:")).contains("doesn't go with --as"));
     }
     assert!(refusal(&format!("{line} --keep-later-writes --undo-later-writes")).contains("not both"));
     assert!(refusal(&line.replace(&after, "2100-01-01T00:00:00Z")).contains("is in the future"));
     let other = scene.member("other");
     let of_other = line.replace(&server.addr.to_string(), &other.addr.to_string());
     assert!(refusal(&of_other).contains("needs the archive that this store writes"));
-    assert!(refusal(&line).contains("nothing was restored; left alone 1 key with later writes; --undo-later-writes"));
+    assert!(refusal(&line).contains("nothing was restored; left alone 1 key with later writes"));
     assert_eq!(server.print("get cart:1"), "good\n");
 
     scene.succeed(&format!("{of_other} --undo-later-writes"));
     assert_eq!(other.print("get cart:1"), "old\n");
+}
+
+#[test]
+fn without_replace_a_key_that_was_removed_later_stays_removed() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+    run_all(&mut client, &["MSET cart:lost old cart:logout old cart:text old cart:during old", "HSET cart:hash f old"]);
+    let before = moment();
+    run_all(
+        &mut client,
+        &["DEL cart:lost", "MSET cart:logout bad cart:text bad cart:during bad", "HSET cart:hash f bad"],
+    );
+    let after = moment();
+    run_all(&mut client, &["DEL cart:logout"]);
+
+    let line = restore_line(&server, &before, &after).replace(" --replace", "");
+    let mut terminal = Terminal::start(&mut scene.command(&line));
+    terminal.wait_for("Restore these keys?", 1);
+    run_all(&mut client, &["DEL cart:during"]);
+    terminal.press("y\n");
+    for text in ["left alone: cart:logout", "restored 1 key;", "left alone 1 key with", "needs no second run"] {
+        terminal.wait_for(text, 1);
+    }
+    assert_eq!(terminal.wait().code(), Some(1));
+
+    let reads = ["GET cart:lost", "GET cart:text", "HGET cart:hash f", "GET cart:logout", "GET cart:during"];
+    let mut values = || reads.map(|read| client.run(read));
+    assert_eq!(values(), [bulk("old"), bulk("bad"), bulk("bad"), Reply::Nil, Reply::Nil]);
+    assert!(scene.succeed(&format!("{line} --yes --keep-later-writes")).contains("restored 0 keys"));
+    assert_eq!(values(), [bulk("old"), bulk("bad"), bulk("bad"), Reply::Nil, Reply::Nil]);
+    scene.succeed(&format!("{line} --yes --undo-later-writes"));
+    assert_eq!(values(), ["old", "bad", "bad", "old", "old"].map(bulk));
 }

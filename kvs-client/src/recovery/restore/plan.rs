@@ -1,8 +1,8 @@
 //! `KeyRestore`: shows the plan of a restore of some keys, asks, and imports them into the running store.
 //!
 //! Invariants: the store is not changed until all old keys were read and the user has agreed. Success means that each
-//! key or prefix has matched an old key, that at least one key was stored, and that no key was left alone without
-//! `--keep-later-writes`.
+//! key or prefix has matched an old key, that at least one key was stored or left alone, and that no key was left alone
+//! without `--keep-later-writes`.
 
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ impl KeyRestore<'_> {
         let Undone { lines, writes, mut left_alone, versions } = undone;
         let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
         let survey = old.survey(&mut self.session, self.selection, prefix).await?;
-        if survey.existing == survey.keys && !self.flags.replace {
+        if survey.existing == survey.keys && !self.flags.replace && left_alone.len() == 0 {
             return Err(Error::Condition(format!("nothing was restored: {}", self.about_kept(survey.existing))));
         }
         let can_undo = self.archive().await.is_some_and(|archive| archive.fault(time::now()).is_none());
@@ -122,12 +122,13 @@ impl KeyRestore<'_> {
         let mut imported = Imported::default();
         let result = old.import(&mut self.session, prefix, self.flags.replace, versions, &mut imported).await;
         let Imported { restored, kept, changed_keys } = imported;
+        left_alone.0.extend(changed_keys);
+        let has_result = restored > 0 || left_alone.len() > 0 && self.flags.keep_later_writes;
 
         if self.flags.spares_later_writes() {
-            left_alone.0.extend(changed_keys);
             left_alone.print(self.output)?;
             object["leftAlone"] = left_alone.to_json();
-            if result.is_err() || restored == 0 {
+            if result.is_err() || !has_result {
                 self.output.done(&object)?;
             }
         }
@@ -140,15 +141,18 @@ impl KeyRestore<'_> {
             ));
         }
         result?;
-        if restored == 0 && left_alone.len() > 0 {
-            return Err(Error::Condition(format!("nothing was restored{notes}; --undo-later-writes replaces them")));
+        if !has_result && left_alone.len() > 0 {
+            let advice = format!("an earlier restore counts as such a write. {}", self.about_undoing());
+            return Err(Error::Condition(format!("nothing was restored{notes}; {advice}")));
         }
-        if restored == 0 {
+        if !has_result {
             return Err(Error::Condition(format!("nothing was restored{notes}")));
         }
 
-        // Best effort: a single server, an older server and a token for some databases all refuse it.
-        let _ = announce_restore(&mut self.session, restored).await;
+        if restored > 0 {
+            // Best effort: a single server, an older server and a token for some databases all refuse it.
+            let _ = announce_restore(&mut self.session, restored).await;
+        }
         (object["restored"], object["kept"], object["undo"], object["done"]) =
             (json!(restored), json!(kept), json!(undo), json!(true));
         self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)?;
@@ -161,10 +165,19 @@ impl KeyRestore<'_> {
             return Ok(());
         }
         Err(Error::Condition(format!(
-            "left alone {} with later writes, which may still be damaged; check the listed keys. --undo-later-writes \
-             replaces them too, and --keep-later-writes accepts this result",
-            counted(left_alone.len(), "key")
+            "the restore is done and needs no second run, but it left alone {} with later writes, which may still be \
+             damaged; check the listed keys. In a script, --keep-later-writes gives the exit code 0 for this result. {}",
+            counted(left_alone.len(), "key"),
+            self.about_undoing()
         )))
+    }
+
+    const fn about_undoing(&self) -> &'static str {
+        if self.flags.replace {
+            "Only if the later writes are wrong too, overwrite them with --undo-later-writes"
+        } else {
+            "Only if the later removals are wrong too, bring those keys back with --undo-later-writes"
+        }
     }
 
     /// The end of the last line.

@@ -85,7 +85,7 @@ impl KeyRestore<'_> {
         let Some(point) = point else { return Ok(not_counted("a backup has no record of them")) };
 
         let versions = match self.flags.spares_later_writes() {
-            true => Some(old.present_versions(&self.session, self.selection.database).await?),
+            true => Some(old.present_versions(&self.session, self.selection.database, self.flags.replace).await?),
             false => None,
         };
         let archived_ms = self.wait_for_last_writes().await;
@@ -159,7 +159,10 @@ impl KeyRestore<'_> {
             }
             lines.push(format!("only: {line}"));
         }
-        if !self.flags.overwrites() {
+        if !self.flags.overwrites() && !self.flags.spares_later_writes() {
+            if self.flags.new_prefix.is_none() {
+                lines.push("later writes: also brings back the keys that were removed after --changed-until".into());
+            }
             return Ok(Undone { lines, ..Undone::default() });
         }
         let is_exact = later.incomplete_from_ms.is_none() && !later.has_too_many_keys;

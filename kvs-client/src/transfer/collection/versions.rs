@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
-use super::endpoint::{Command, Endpoint, command};
+use super::endpoint::{Command, Endpoint, command, for_each_key};
 use crate::connection::redis::Reply;
 use crate::error::Error;
 
@@ -44,6 +44,26 @@ impl Versions {
             }
         }
         Ok(())
+    }
+
+    /// Drops the versions of those keys that exist, so that they are never replaced.
+    pub(crate) async fn forget_existing(
+        &mut self,
+        store: &mut impl Endpoint,
+        database: u32,
+        keys: &[Vec<u8>],
+    ) -> Result<(), Error> {
+        for keys in keys.chunks(PIPELINE_KEYS) {
+            let replies = for_each_key(store, database, b"EXISTS", keys).await?;
+            for (key, _) in keys.iter().zip(replies).filter(|(_, reply)| *reply != Reply::Number(0)) {
+                self.by_key.remove(&self.hasher.hash_one(&key[..]));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        self.by_key.contains_key(&self.hasher.hash_one(key))
     }
 
     /// The command that renames a staging key to `key`, unless `key` has changed.

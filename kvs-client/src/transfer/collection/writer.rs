@@ -310,7 +310,7 @@ impl Writer {
             return;
         }
         self.kept += 1;
-        if self.requires_versions() {
+        if self.versions.as_ref().is_some_and(|versions| versions.has(key)) {
             self.changed_keys.push(key.to_vec());
         }
     }

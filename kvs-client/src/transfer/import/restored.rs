@@ -164,8 +164,13 @@ impl OldKeys {
         Ok(tokio::try_join!(self.source()?.read(queue), compare)?.1)
     }
 
-    /// Reads the versions that the keys have in the running store.
-    pub(crate) async fn present_versions(&self, session: &Router, database: u8) -> Result<Versions, Error> {
+    /// Reads the versions that the keys have in the running store. Unless the restore `replaces`, an existing key gets none.
+    pub(crate) async fn present_versions(
+        &self,
+        session: &Router,
+        database: u8,
+        replaces: bool,
+    ) -> Result<Versions, Error> {
         let (queue, mut batches) = queue::new(Expected::Anything);
         let ask = async {
             let mut store = StoreEndpoint::new(session);
@@ -173,6 +178,9 @@ impl OldKeys {
             while let Some(batch) = batches.next().await {
                 let keys = Vec::from_iter(completed(batch, &mut 0).into_iter().map(|(key, ..)| key));
                 versions.read(&mut store, database.into(), &keys).await?;
+                if !replaces {
+                    versions.forget_existing(&mut store, database.into(), &keys).await?;
+                }
             }
             Ok(versions)
         };
