@@ -97,7 +97,7 @@ fn export_keeps_expiry_and_import_skips_expired_entries() {
     let outcome = server.run(["export".as_ref(), table.as_os_str()]);
     assert!(outcome.code == Some(1) && outcome.errors.contains("--format jsonl"), "{outcome:?}");
 
-    let expired = json!({"key": "old", "value": "v", "expiresAtMs": 1});
+    let expired = json!({"key": "old", "value": "v", "expiresAtMs": 1_000_000_000_000_u64});
     fs::write(&lines, format!("{expired}\n{entry}\n")).unwrap();
     server.run(["rm", "k"]).assert_prints("");
     let outcome = server.run(["import".as_ref(), lines.as_os_str()]);

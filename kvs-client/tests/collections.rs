@@ -62,7 +62,7 @@ fn an_import_replaces_keys_and_an_export_returns_the_same_lines() {
 fn the_last_entry_of_a_key_wins_whatever_its_type() {
     let (server, _directory) = server();
     let (text, list) = ("{\"key\":\"queue\",\"value\":\"v\"}\n", queue_line("a", ""));
-    let expired = queue_line("b", r#","expiresAtMs":5"#) + &queue_line("c", CONTINUED);
+    let expired = queue_line("b", r#","expiresAtMs":1000000000000"#) + &queue_line("c", CONTINUED);
     import(&server, &[], &[text, &list, text, &list, &expired].concat());
     assert_eq!(exported(&server), list);
     import(&server, &[], &[&list, text].concat());

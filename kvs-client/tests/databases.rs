@@ -58,7 +58,8 @@ fn all_databases_round_trip_through_jsonl_and_csv() {
     assert_eq!(other.run(["export"]).text(), LINES);
     assert_eq!(server.run(["export", "--format", "csv", "--db", "0"]).text(), "key,value,encoding\nk,zero,\n");
 
-    let foreign = with_input(&other, &["import", "-"], b"key,value,db\nurl,here,postgres\n");
+    let foreign =
+        with_input(&other, &["import", "-", "--accept-loss", "databases"], b"key,value,db\nurl,here,postgres\n");
     assert!(foreign.code == Some(0) && foreign.errors.contains("ignored: db"), "{foreign:?}");
     for wrong in ["key,value,encoding,db\na,1,,16\n", "\n{\"key\":\"a\",\"value\":\"1\",\"db\":\"1\"}"] {
         let outcome = with_input(&other, &["import", "-"], wrong.as_bytes());

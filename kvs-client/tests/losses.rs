@@ -177,10 +177,78 @@ fn an_ignored_column_with_ttls_is_a_loss() {
 }
 
 #[test]
+fn an_ignored_column_with_databases_is_a_loss() {
+    let (server, directory) = server();
+    let file = directory.path().join("all.csv");
+    fs::write(&file, "key,value,db\na,1,0\na,2,3\n").unwrap();
+    assert!(server.lose(&format!("import {}", file.display()), "databases").contains("column 'db'"));
+}
+
+#[test]
+fn a_prefix_with_a_star_must_match_a_key() {
+    let ((source, _source_directory), (target, directory)) = (server(), server());
+    run_commands(source.addr, "SET session 1\nSELECT 2\nSET star*1 1");
+    let file = directory.path().join("some.jsonl");
+    let (export, import) = (format!("export {}", file.display()), format!("import --from-redis {}", source.addr));
+    let to_redis = format!("export --to-redis {}", target.addr);
+    let commands = [(&target, &import[..]), (&source, &export), (&source, &to_redis), (&source, "clear --yes --db 2")];
+    for (server, line) in commands {
+        let refused = server.run(line.split(' ').chain(["--prefix", "s*"]));
+        assert!(refused.assert_fails(1).contains("`*` is not a wildcard"), "{line}");
+    }
+    assert!(!file.exists());
+
+    for (server, line) in commands {
+        server.succeed(&format!("{line} --prefix star*"));
+    }
+    target.run(["count", "--db", "2"]).assert_prints("1\n");
+    source.run(["count", "--db", "2"]).assert_prints("0\n");
+}
+
+#[test]
+fn an_address_with_one_database_needs_the_choice_of_the_stores() {
+    let ((source, _source_directory), (target, _directory)) = (server(), server());
+    run_commands(source.addr, "SET a 1\nSELECT 2\nSET a 1\nSELECT 5\nSET a 1");
+    let refused = source.run(["export", "--to-redis", &format!("redis://{}/2", target.addr)]);
+    assert!(refused.assert_fails(2).contains("outside database 0 (in 2, 5); choose the store's database with --db"));
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn the_advice_for_an_unknown_field_loses_nothing_else() {
+    let others = r#"{"key64":"/w==","value":"1","db":3,"expiresAtMs":4102444800000}{"key":"l","type":"list","elements":["a"],"db":3}"#;
+    for (fields, ttl) in [
+        (r#""value":"1","ttl":900"#, "14m"),
+        (r#""value":"1","ttl":-1"#, "never"),
+        (r#""value":"1","ttlMs":900000"#, "14m"),
+        (r#""type":"set","elements":["a"],"ttl":900"#, "14m"),
+        (r#""value":"1","note":1"#, "never"),
+        (r#""Value":"1""#, "never"),
+    ] {
+        let (server, _directory) = server();
+        let text = format!(r#"{{"key":"a",{fields},"db":3}}{others}"#);
+        let errors = with_input(&server, &["import", "-"], text.as_bytes()).errors;
+        let command = errors.split('`').find(|part| part.starts_with("jq ")).unwrap();
+        let line = format!("echo '{text}' | {command}");
+        let converted = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
+
+        assert_eq!(with_input(&server, &["import", "-"], &converted).code, Some(0), "{line}");
+        server.run(["count", "--db", "3"]).assert_prints("3\n");
+        assert!(server.print("ttl a --db 3").starts_with(ttl), "{line}");
+        assert!(server.print("export").contains("4102444800000"), "{line}");
+    }
+}
+
+#[test]
 fn the_errors_of_a_json_import_name_the_remedy() {
     let (server, _directory) = server();
     for (line, remedy) in [
         (&br#"{"key":"k","value":null}"#[..], "select(.value != null)"),
+        (br#"{"key":"k","value":"1","ttl":60}"#, "an expiry is `expiresAtMs`"),
+        (br#"{"key":"k","value":"1","ttlMs":60}"#, "an expiry is `expiresAtMs`"),
+        (br#"{"key":"k","value":"1","expiresAtMs":1899161710}"#, "its unit is wrong"),
+        (br#"{"key":"k","type":"set","elements":["a"],"expiresAtMs":60000}"#, "its unit is wrong"),
+        (br#"{"key":"k","type":"hash","elements":[["f","1",1899161710]]}"#, "its unit is wrong"),
         (b"{\"key\":\"k\",\"value\":\"caf\xe9\"}", "not UTF-8"),
         (b"{\"key\":\"k\",\"type\":\"list\",\"elements\":[\"caf\xe9\"]}", "not UTF-8"),
     ] {

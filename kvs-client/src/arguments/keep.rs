@@ -11,14 +11,26 @@ use super::expiry::duration;
 
 /// Parses a duration without the unit `m`.
 pub(super) fn parse(text: &str) -> Result<Duration, String> {
+    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let count = text.strip_suffix(unit).and_then(|count| count.parse::<u32>().ok());
+    match (count.map(|count| (count, 30 * u64::from(count))), unit.trim()) {
+        (Some((count, days)), "m" | "M") => {
+            let unit = unit.trim();
+            return Err(format!("the unit {unit} is ambiguous; write {count}min for minutes, or {days}d for months"));
+        }
+        (Some((_, days)), "mo" | "mos" | "month" | "months") => {
+            return Err(format!("months differ in length; write days, such as {days}d"));
+        }
+        _ => {}
+    }
+
     let keep = duration(text)?;
     if !text.split(|letter: char| !letter.is_ascii_alphabetic()).any(|unit| unit == "m") {
         return Ok(keep);
     }
 
-    let count = text.strip_suffix('m').and_then(|count| count.trim().parse::<u32>().ok()).unwrap_or(3);
-    let days = 30 * u64::from(count);
-    Err(format!("the unit m is ambiguous; write {count}min for minutes, or {days}d for months"))
+    let example = if text.ends_with('m') { format!("{text}in") } else { "1h30min".to_owned() };
+    Err(format!("the unit m is ambiguous; write min for minutes, as in {example}"))
 }
 
 /// Changes the unit `m` to `min` in the command line of the operator's archiver, where it always means minutes.

@@ -74,7 +74,7 @@ pub(crate) enum Loss {
     Writes,
     /// Keys that only the target has, and that may be outdated
     ExtraKeys,
-    /// The databases of Redis above 15
+    /// The databases of Redis above 15, or those in an ignored column of a CSV file
     Databases,
     /// The keys of the other primaries of a Redis Cluster
     OtherPrimaries,

@@ -14,6 +14,7 @@ use crate::connection::databases;
 use crate::connection::retry::Retry;
 use crate::connection::shards::{Layout, Router, needs_shard};
 use crate::error::Error;
+use crate::escape::excerpt;
 
 /// The maximum number of keys in [`SeenStrings`]. They take 32 MiB.
 const MAX_SEEN_KEYS: usize = 4 * 1024 * 1024;
@@ -128,6 +129,25 @@ impl Scan {
             }
         }
     }
+}
+
+/// Refuses a prefix with a `*` that no key of these databases has, because it was meant as a pattern.
+pub(crate) async fn refuse_pattern(session: &mut Router, databases: &[u8], prefix: &[u8]) -> Result<(), Error> {
+    if !prefix.contains(&b'*') {
+        return Ok(());
+    }
+    for &database in databases {
+        if Scan::new(database, prefix.to_vec(), false).count(session).await? > 0 {
+            return Ok(());
+        }
+    }
+    Err(no_wildcard(prefix))
+}
+
+/// The error for a prefix with a `*` that no key has.
+pub(crate) fn no_wildcard(prefix: &[u8]) -> Error {
+    let cause = format!("no key has the prefix '{}'", excerpt(prefix));
+    Error::Condition(format!("{cause}; `*` is not a wildcard, so use --prefix without it"))
 }
 
 /// The hashes of the keys that a scan with values has returned. They save asking the server for the type of each key.

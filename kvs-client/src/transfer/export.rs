@@ -23,6 +23,7 @@ use kvs_objects::selection::Selection;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::arguments::ExportFlags;
+use crate::connection::scan::refuse_pattern;
 use crate::connection::shards::Router;
 use crate::error::{Error, cannot_write};
 use crate::escape;
@@ -48,6 +49,12 @@ pub(crate) async fn run(
     flags: ExportFlags,
     output: Output,
 ) -> Result<(), Error> {
+    let prefix = flags.prefix.as_encoded_bytes();
+    if prefix.contains(&b'*') {
+        let pages = Pages::open(session, chosen, prefix.to_vec(), None).await?;
+        refuse_pattern(session, pages.databases(), prefix).await?;
+    }
+
     match &flags.to_redis {
         Some(url) => redis::run(session, chosen, url, &flags, output).await,
         None => write(session, chosen, &flags, output).await,

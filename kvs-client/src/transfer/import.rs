@@ -30,6 +30,7 @@ use kvs_protocol::{Expected, Verb};
 use tokio::task::JoinHandle;
 
 use crate::arguments::{FileFormat, FileName, ImportFlags, Loss};
+use crate::connection::scan::no_wildcard;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::input::{self, Lines, Position};
@@ -157,6 +158,10 @@ impl Import {
         flags: &ImportFlags,
         queue: Queue,
     ) -> Result<Self, Error> {
+        if source.prefix.contains(&b'*') && !source.has_keys().await? {
+            return Err(no_wildcard(&source.prefix));
+        }
+
         let evictions = losses::store_evictions(session).await?;
         let mut found = Functions::new(flags).copy(&mut source.redis, store).await?;
         if source.redis.has_other_primaries().await? {

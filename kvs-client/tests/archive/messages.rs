@@ -16,6 +16,9 @@ fn a_keep_with_the_unit_m_is_refused_unless_the_operator_passes_it() {
     run(&mut command("--keep 3m")).assert_fails_naming(2, &["3min for minutes", "90d for months"]);
     run(&mut command("--keep=12m")).assert_fails_naming(2, &["12min for minutes", "360d for months"]);
     run(&mut command("--keep 1w2m")).assert_fails_naming(2, &["ambiguous"]);
+    for (keep, hint) in [("3M", "or 90d"), ("3mo", "as 90d"), ("2months", "as 60d"), ("1h30m", "as in 1h30min")] {
+        run(&mut command(&format!("--keep {keep}"))).assert_fails_naming(2, &[hint]);
+    }
     run(command("--interval 1m").env("KVS_ARCHIVE_KEEP", "3m")).assert_fails_naming(2, &["KVS_ARCHIVE_KEEP", "90d"]);
 
     let mut of_operator = command("--keep=3m");

@@ -47,9 +47,9 @@ fn an_export_and_an_import_keep_the_exact_times_of_fields() {
 fn a_hash_replaces_its_key_although_its_first_fields_or_all_have_expired() {
     let (server, _directory) = server();
     let mut client = Client::connect(server.addr);
-    for (time, fields) in [(LATER, 1), (1, 0)] {
+    for (time, fields) in [(LATER, 1), (1_000_000_000_000, 0)] {
         client.run("SET cart old");
-        let first = r#"{"key":"cart","type":"hash","elements":[["tea","1",1]],"more":true}"#;
+        let first = r#"{"key":"cart","type":"hash","elements":[["tea","1",1000000000000]],"more":true}"#;
         let last = format!(r#"{{"key":"cart","type":"hash","elements":[["rice","2",{time}]],"continued":true}}"#);
         let outcome = with_input(&server, &["import", "-"], format!("{first}\n{last}\n").as_bytes());
         assert_eq!(outcome.code, Some(0), "{outcome:?}");

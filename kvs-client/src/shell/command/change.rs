@@ -7,7 +7,7 @@ use kvs_protocol::{Action, Answer, ErrorCode, Expected, Expiry, ExpiryCondition,
 use serde_json::json;
 
 use crate::arguments::{SetOptions, time_left};
-use crate::connection::scan::Scan;
+use crate::connection::scan::{Scan, refuse_pattern};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
@@ -111,6 +111,8 @@ pub(super) async fn add(session: &mut Router, key: Vec<u8>, by: i64, output: Out
 
 /// Removes all keys with a prefix. Without `yes`, only counts the keys.
 pub(super) async fn clear(session: &mut Router, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
+    refuse_pattern(session, &[session.database], &prefix).await?;
+
     let shown = escape::bytes(&prefix);
     let database = if session.database == 0 { String::new() } else { format!(" in database {}", session.database) };
     if !yes {

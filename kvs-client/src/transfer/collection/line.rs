@@ -146,6 +146,11 @@ impl Line {
         line.check_ids(StreamId::default()).map(|()| line)
     }
 
+    /// When each field of a hash expires.
+    pub(crate) fn field_expiries(&self) -> impl Iterator<Item = Expiry> {
+        self.part.elements.iter().filter(|_| self.part.kind == Kind::Hash).map(expiry_of)
+    }
+
     /// Joins this line to the previous one, whose part is then no longer the last.
     pub(crate) fn continue_from(&mut self, previous: Option<&mut Self>) -> Result<(), String> {
         let is_same = |other: &&mut Self| {

@@ -100,9 +100,10 @@ fn single_route(chosen: Option<u8>, named: Option<u32>, with_keys: &[u8]) -> Res
         (Some(from @ 1..), None, _) => Err(Error::Usage(format!(
             "name the database of Redis that receives database {from}, as in redis://HOST:PORT/{from}"
         ))),
-        (None, Some(_), [_, other, ..]) => Err(Error::Usage(format!(
-            "the address names one database, but the store has keys in database {other}; choose the store's database \
-             with --db, or leave the database out of the address to copy each into its own"
+        (None, Some(_), [_, others @ ..]) if !others.is_empty() => Err(Error::Usage(format!(
+            "the address names only the database of Redis, and the store has keys outside database 0 (in {}); choose the \
+             store's database with --db, or leave the database out of the address to copy each into its own",
+            Vec::from_iter(others.iter().map(u8::to_string)).join(", ")
         ))),
         (from, to, _) => Ok(Some(Route { from: from.unwrap_or(0), to: to.unwrap_or(0) })),
     }

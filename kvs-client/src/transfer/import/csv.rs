@@ -77,7 +77,7 @@ impl Rows {
     }
 
     pub(super) fn remarks(self) -> Remarks {
-        let losses = Vec::from_iter(self.header.lost_expiry());
+        let losses = Vec::from_iter(self.header.lost_expiry().into_iter().chain(self.header.lost_databases()));
         let notices = self.header.notices.into_iter().chain(self.spaces).chain(self.swallowed).chain(self.repeated);
         Remarks { notices: notices.collect(), losses }
     }

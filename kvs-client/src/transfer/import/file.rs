@@ -245,7 +245,7 @@ mod tests {
             ("{\"key\":\"a\",\"value\":1}", "byte 20"),
             ("{\"key\":\"a\",\"value\":\"b\",\"ttl\":\"1\"}", "`ttl`"),
             ("{\"key\":\"a\",\"value\":\"b\",\"old\":true}", "`if`"),
-            ("{\"key\":\"a\",\"value\":\"b\",\"ttlMs\":5}", "`if`"),
+            ("{\"key\":\"a\",\"value\":\"b\",\"ttlMs\":5}", "`expiresAtMs`"),
             ("{\"key64\":\"?\",\"value\":\"b\"}", "base64"),
             ("{\"key\":\"a\",\"value\":\"b\"} x", "expected an object"),
             ("{\"key\":\"a\",\"value\":\"b\"\n{}", "`}`"),

@@ -11,6 +11,8 @@
 //! truncated. After each object, the state is the same as after the first one, so an import can resume there.
 //! An error has the number of the line, and no key or value, because the file may hold secrets.
 
+mod fields;
+
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
 use kvs_protocol::secrets::without_input;
@@ -26,6 +28,9 @@ use crate::transfer::collection::line::Line;
 const EXPECTED: &str = r#"expected an object such as {"key":"..","value":".."}"#;
 /// The error for text in another encoding.
 const NOT_UTF_8: &str = "the text is not UTF-8; save the file as UTF-8, or convert it (`iconv -f cp1252 -t utf-8`)";
+
+/// An earlier expiry, in 1973, can only be a time in seconds or a TTL. No export has one.
+const EARLIEST_EXPIRY_MS: u64 = 100_000_000_000;
 
 /// The content of one object.
 pub(super) enum Record {
@@ -112,20 +117,38 @@ fn parse_record(object: &[u8]) -> Result<Record, String> {
         Some(line) => line.map(Record::Collection),
         None => Err(cause),
     });
-    record.map_err(|cause| if str::from_utf8(object).is_ok() { cause } else { NOT_UTF_8.to_owned() })
+    let record = record.map_err(|cause| match str::from_utf8(object) {
+        Ok(_) => fields::about_expiry(object).unwrap_or(cause),
+        Err(_) => NOT_UTF_8.to_owned(),
+    })?;
+    check_time_unit(&record).map(|()| record)
+}
+
+/// Refuses a time in another unit, with which the entry would be skipped as expired.
+fn check_time_unit(record: &Record) -> Result<(), String> {
+    let is_too_early = |expiry| matches!(expiry, Expiry::At(..EARLIEST_EXPIRY_MS));
+    let name = match record {
+        Record::String(entry) if is_too_early(entry.expiry) => "`expiresAtMs`",
+        Record::Collection(line) if is_too_early(line.part.expiry) => "`expiresAtMs`",
+        Record::Collection(line) if line.field_expiries().any(is_too_early) => "the time of a field",
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "{name} is before 1974, so its unit is wrong; it is the Unix time in milliseconds. Multiply seconds by 1000, add \
+         the present time to a TTL, or leave it out for no expiry"
+    ))
 }
 
 fn parse(object: &[u8]) -> Result<Entry, String> {
     let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
-        let advice = if has_null_value(object) {
+        let advice: &str = if has_null_value(object) {
             "the value must be a string; drop such entries with \
              `jq -c 'arrays[] // . | if has(\"value\") then select(.value != null) else . end'`"
         } else if cause.starts_with("invalid type: null") {
             "remove the fields that are null with `jq -c 'arrays[] // . | del(.[] | nulls)'`"
         } else if cause.starts_with("unknown field") {
-            "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
-             or convert a map of keys with `jq -c 'to_entries[]'`"
+            &fields::about_unknown(object)
         } else if cause.starts_with("invalid type") && !cause.contains("`db`") {
             "key and value must be strings; convert them with \
              `jq -c 'arrays[] // . | (.key, .value | values) |= tostring'`"

@@ -114,6 +114,14 @@ impl Header {
         let advice = "import JSON with `expiresAtMs` instead";
         Some((Loss::Expiry, format!("the keys never expire, because the column '{name}' was ignored; {advice}")))
     }
+
+    /// The loss, if an ignored column may name the database of each key.
+    pub(super) fn lost_databases(&self) -> Option<Finding> {
+        let name = self.names.iter().find(|name| matches!(name.as_str(), "db" | "database"));
+        let name = name.filter(|_| self.database.is_none())?;
+        let cause = format!("all keys went into one database, because the column '{name}' was ignored");
+        Some((Loss::Databases, format!("{cause}; use the header `key,value,encoding,db`, with an empty encoding")))
+    }
 }
 
 /// Whether a row has the names that a header needs.
