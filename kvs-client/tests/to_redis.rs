@@ -65,7 +65,7 @@ fn databases_are_never_merged() {
     server.succeed("set k zero");
     server.succeed("set k one --db 1");
     let export = format!("export --to-redis redis://{}", redis.addr);
-    server.run(format!("{export}/5").split(' ')).assert_fails_naming(2, &["database 1", "--db"]);
+    server.run(format!("{export}/5").split(' ')).assert_fails_naming(2, &["outside database 0 (in 1)", "--db"]);
     server.run(format!("{export} --db 1").split(' ')).assert_fails_naming(2, &["PORT/1"]);
     server.run(export.split(' ')).assert_fails_naming(1, &["1 in database 2", "'session'"]);
     server.succeed("set k nine --db 9");
