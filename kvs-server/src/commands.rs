@@ -32,7 +32,6 @@ pub use result::Verdict;
 
 /// A command for a data directory that no server has open.
 #[derive(Debug, Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process has one command, and the variants are released")]
 pub enum Command {
     /// Check every byte of a store, a stopped member or a backup without changing it
     ///

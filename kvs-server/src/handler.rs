@@ -21,6 +21,7 @@ mod host;
 pub(crate) mod key_types;
 mod maintenance;
 mod members;
+mod own_batch;
 mod redis_info;
 mod reporter;
 pub(crate) mod server_info;

@@ -15,7 +15,7 @@ use kvs_protocol::channels::UPLOAD_NOTE;
 use kvs_protocol::compact::CompactState;
 use tokio::sync::watch;
 
-use super::group_log::run_batch;
+use super::own_batch::run_batch;
 use crate::data_dir::set_aside;
 
 pub(super) struct Compaction {

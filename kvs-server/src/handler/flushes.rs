@@ -16,7 +16,7 @@ use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::{Mutation, Scan};
 use kvs_protocol::{ErrorCode, WireError};
 
-use super::group_log::run_batch;
+use super::own_batch::run_batch;
 
 type Result<T> = std::result::Result<T, WireError>;
 

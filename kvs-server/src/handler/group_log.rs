@@ -2,12 +2,12 @@
 //! notes by which all members learn of them, of a flush, of a restore, and of a shutdown.
 
 use std::io;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use kvs_commands::{Batch, Shards, wire_error};
 use kvs_engine::dynamic::Store;
 use kvs_engine::storage::Storage;
-use kvs_engine::{Completion, Error, Outcome};
+use kvs_engine::{Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
 use kvs_protocol::channels::{
     FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE,
@@ -18,6 +18,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use super::backup_stream;
+use super::own_batch::run_batch;
 use crate::limits::MAX_LOG_READERS;
 use crate::responses::reply::Reply;
 
@@ -117,14 +118,6 @@ impl GroupLog {
         let payload = serde_json::to_vec(note).expect("numbers and texts can be written as JSON");
         run_batch(&*self.store, Batch::of_note(channel, &payload))
     }
-}
-
-/// Runs a batch, and blocks until it is durable.
-pub(super) fn run_batch(store: &dyn Store, batch: Batch) -> kvs_engine::Result<Outcome> {
-    let (sender, result) = mpsc::channel();
-    store.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
-    store.kick();
-    result.recv().unwrap_or(Err(Error::Closed))
 }
 
 /// Whether a shard of a store with several shards serves no slot. A restored shard waits for shard 0 in the same way,
