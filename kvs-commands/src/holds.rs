@@ -11,5 +11,5 @@ pub(crate) mod sweep;
 pub(crate) mod take;
 
 pub use layout::{Owner, Queue, Receipt};
-pub use libraries::usual_name;
+pub use libraries::{close_confirms, usual_name};
 pub use sweep::{Fate, Holds, Page};

@@ -16,19 +16,20 @@ const LIBRARIES: &[Library] = &[
             Pattern::Script { sha1: "000a4c2f82df69db1780053377a2c9b0741570e0", source_bytes: 184 },
         ],
         names: &["queue:*", "schedule", "retry"],
-        close_confirms: true,
+        fragile_jobs: None,
     },
     // Celery names the keys of a queue's priorities in each pop. Its `.pidbox` queues have replies to control commands.
     // It records a job through a second connection. If that fails, it drops the job, and closes in order.
+    // Other users of its library kombu send the same pops, but their messages have no header `task`.
     Library {
         requests: &[Pattern::PopBeside { mark: "\x06\x16", except: ".pidbox" }],
         names: &["celery*"],
-        close_confirms: false,
+        fragile_jobs: Some(&[r#""delivery_tag""#, r#""task""#]),
     },
     // RQ
-    Library { requests: &[Pattern::Pop { prefix: "rq:queue:" }], names: &["rq:queue:*"], close_confirms: true },
+    Library { requests: &[Pattern::Pop { prefix: "rq:queue:" }], names: &["rq:queue:*"], fragile_jobs: None },
     // Huey
-    Library { requests: &[Pattern::Pop { prefix: "huey.redis." }], names: &["huey.redis.*"], close_confirms: true },
+    Library { requests: &[Pattern::Pop { prefix: "huey.redis." }], names: &["huey.redis.*"], fragile_jobs: None },
 ];
 
 struct Library {
@@ -36,8 +37,8 @@ struct Library {
     requests: &'static [Pattern],
     /// Its usual queues, written as in the setting `redeliver`.
     names: &'static [&'static str],
-    /// Whether a worker that closes its connection in order still has its job.
-    close_confirms: bool,
+    /// The texts that each of its jobs contains, if a worker may drop its job and then close its connection in order.
+    fragile_jobs: Option<&'static [&'static str]>,
 }
 
 enum Pattern {
@@ -70,14 +71,6 @@ impl Pattern {
     }
 }
 
-impl Library {
-    /// Whether a command is one of its requests, or names one of its usual queues.
-    fn may_have_sent(&self, command: &Command) -> bool {
-        let is_usual = |key| self.names.iter().any(|name| stands_for(name, key));
-        keys(command).any(is_usual) || self.requests.iter().any(|pattern| !pattern.queues(command).is_empty())
-    }
-}
-
 /// The name of a library's usual queues that stands for this key.
 #[must_use]
 pub fn usual_name(key: &[u8]) -> Option<&'static str> {
@@ -89,17 +82,19 @@ pub(super) fn queues(command: &Command) -> impl Iterator<Item = usize> {
     LIBRARIES.iter().flat_map(|library| library.requests).flat_map(|pattern| pattern.queues(command))
 }
 
-/// Whether an orderly close is evidence that the client of this pop has its job.
-pub(super) fn close_confirms(command: &Command) -> bool {
-    LIBRARIES.iter().all(|library| library.close_confirms || !library.may_have_sent(command))
+/// Whether an orderly close is evidence that the client of a pop has the job in this reply.
+#[must_use]
+pub fn close_confirms(reply: &[u8]) -> bool {
+    let mut fragile = LIBRARIES.iter().filter_map(|library| library.fragile_jobs);
+    !fragile.any(|texts| texts.iter().all(|text| contains(reply, text)))
 }
 
 fn keys(command: &Command) -> impl Iterator<Item = &[u8]> {
     command.key_positions().map(|position| command.word(position))
 }
 
-fn contains(key: &[u8], part: &str) -> bool {
-    key.windows(part.len()).any(|window| window == part.as_bytes())
+fn contains(bytes: &[u8], part: &str) -> bool {
+    memchr::memmem::find(bytes, part.as_bytes()).is_some()
 }
 
 fn is_script(form: ScriptName, word: &[u8], sha1: &str, source_bytes: usize) -> bool {

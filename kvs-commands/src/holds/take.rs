@@ -48,12 +48,6 @@ impl Command {
         self.hold.is_some()
     }
 
-    /// Whether an orderly close is evidence that the client of this pop has its job.
-    #[must_use]
-    pub fn close_confirms(&self) -> bool {
-        libraries::close_confirms(self)
-    }
-
     /// The same command, which takes its job without a hold.
     #[must_use]
     pub fn without_hold(&self) -> Self {

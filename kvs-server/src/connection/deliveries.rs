@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_commands::holds::Receipt;
+use kvs_commands::holds::{Receipt, close_confirms};
 use kvs_commands::{Command, Failure, Request};
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::ErrorCode;
@@ -152,7 +152,7 @@ impl Deliveries {
         if let Some(receipt) = receipt {
             self.shared.metrics.holds.record_protected(&receipt.queue);
             let source = match step {
-                Some(Step::Pop { command, .. }) if command.close_confirms() => Source::Pop,
+                Some(Step::Pop { .. }) if close_confirms(reply) => Source::Pop,
                 Some(Step::Pop { .. }) => Source::FragilePop,
                 _ => Source::Poll,
             };

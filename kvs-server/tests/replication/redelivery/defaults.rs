@@ -104,8 +104,13 @@ fn a_close_confirms_neither_an_unread_job_nor_one_of_celery() {
     let here = tempfile::tempdir().unwrap();
     let server = Process::start(here.path(), &["--redeliver", "celery*"]);
     let mut client = Client::connect(server.addr);
-    for queue in ["mail", "celery", "queue:unread", "queue:read"] {
-        client.ask(&["LPUSH", queue, "job"]);
+    let task = r#"{"body": "e30=", "headers": {"task": "jobs.greet"}, "properties": {"delivery_tag": "1"}}"#;
+    let of_kombu = r#"{"body": "e30=", "headers": {}, "properties": {"delivery_tag": "2"}}"#;
+    let of_sidekiq = r#"{"class":"Chore","args":[{"task":"sweep"}]}"#;
+    let jobs =
+        [("mail", task), ("celery", task), ("orders", of_kombu), ("queue:unread", "job"), ("queue:read", of_sidekiq)];
+    for (queue, job) in jobs {
+        client.ask(&["LPUSH", queue, job]);
     }
 
     // redis-py shuts its socket down before it closes it. So the server gets an orderly close, and then a reset.
@@ -113,7 +118,7 @@ fn a_close_confirms_neither_an_unread_job_nor_one_of_celery() {
     unread.send("BRPOP queue:unread 0\r\n");
     unread.stream.peek(&mut [0]).unwrap();
     unread.disconnect();
-    for pop in [CELERY_POP, "BRPOP celery 0", "BRPOP queue:read 0"] {
+    for pop in [CELERY_POP, "BRPOP celery 0", "BRPOP orders orders\x06\x163 0", "BRPOP queue:read 0"] {
         let mut worker = Client::connect(server.addr);
         worker.run(pop);
         worker.stream.shutdown(std::net::Shutdown::Write).unwrap();
