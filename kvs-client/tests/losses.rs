@@ -1,4 +1,5 @@
 //! Tests that a copy exits with 0 only if it is whole, and that a whole copy does.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::fs;
 use std::io::Read as _;
