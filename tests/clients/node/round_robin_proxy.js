@@ -10,7 +10,8 @@ let accepted = 0;
 
 const proxy = net.createServer(options, (client) => {
   const member = net.connect({ ...options, host, port: Number(ports[accepted++ % ports.length]) });
-  client.on("error", () => member.destroy()).pipe(member);
+  // A Service passes on a reset. An orderly close in its place would confirm the client's job.
+  client.on("error", () => member.resetAndDestroy()).pipe(member);
   member.on("error", () => client.destroy()).pipe(client);
 });
 proxy.listen(0, "127.0.0.1", () => console.log(String(proxy.address().port)));
