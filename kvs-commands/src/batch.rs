@@ -4,7 +4,6 @@
 //! meets a limit that Redis does not have, the whole transaction changes nothing.
 
 mod blocking;
-mod old_leader;
 mod step;
 mod wire;
 
@@ -14,7 +13,8 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Attempt, Conversion, Hold, Operation, Outcome, Program};
+use kvs_engine::{Attempt, Hold, Outcome, Program};
+use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -63,8 +63,7 @@ pub struct Batch {
 }
 
 impl Depth {
-    /// The batch that measures a key. It fails on a shard that does not own the key, and under a leader of 0.6.0 or
-    /// older.
+    /// The batch that measures a key. It fails on a shard that does not own the key.
     #[must_use]
     pub fn batch(database: u8, key: &[u8], scripts: Arc<Scripts>) -> Batch {
         Batch::of_command(Command::new(DEPTH, database, &[DEPTH.name.as_bytes(), key]), Version::Two, scripts)
@@ -251,6 +250,12 @@ fn script_of(command: &Command) -> Option<String> {
     })
 }
 
+/// The error for a command of a newer member that this leader does not have.
+fn unknown_to_leader() -> Failure {
+    let text = "TRYAGAIN the leader of the store is too old for this command; finish the upgrade of all members";
+    Failure { code: ErrorCode::NotSupported, text: text.to_owned() }
+}
+
 fn discarded(Failure { code, text }: Failure) -> Failure {
     Failure { code, text: format!("EXECABORT Transaction discarded because of: {}", text.trim_start_matches("ERR ")) }
 }
@@ -354,7 +359,7 @@ impl Program for Batch {
                 let result = command.run_naming_limits(&mut draft);
                 take::finish(command, result, &mut draft, self.version)
             }
-            (None, _) => wrap(Err(old_leader::try_again())),
+            (None, _) => wrap(Err(unknown_to_leader())),
             (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
         };
         // A late request runs again, and must use its credit only once.
@@ -375,9 +380,5 @@ impl Program for Batch {
 
     fn attach(&mut self, digest: String, source: Arc<[u8]>) {
         self.received.push((digest, source));
-    }
-
-    fn to_operation(&self) -> (Operation, Conversion) {
-        old_leader::translate(&self.steps, self.watched.as_deref(), self.version, &self.scripts)
     }
 }

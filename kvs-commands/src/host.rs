@@ -83,11 +83,6 @@ pub trait Host {
     }
     /// Empties the slow log.
     fn clear_slow_requests(&self);
-    /// Whether a field of a hash can get a time now.
-    #[doc(hidden)]
-    fn accepts_field_times(&self) -> bool {
-        true
-    }
     /// Whether a write is on a disk when it is acknowledged.
     fn is_durable(&self) -> bool {
         true

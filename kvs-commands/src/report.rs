@@ -14,8 +14,6 @@ pub struct Report {
     pub sections: Vec<Section>,
     /// The connections, which count their commands.
     pub clients: Arc<Clients>,
-    /// See [`Host::accepts_field_times`](crate::Host::accepts_field_times).
-    pub accepts_field_times: bool,
 }
 
 /// The server, as a request sees it while it holds the locks of all keys.

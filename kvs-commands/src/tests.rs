@@ -193,29 +193,6 @@ fn a_deadline_ends_scripts_and_reads_and_keeps_the_cache_of_scripts() {
     assert_eq!([long, Duration::ZERO].map(ends), [true, false]);
 }
 
-#[test]
-fn an_old_leader_runs_the_commands_and_scripts_of_its_version() {
-    let release =
-        r#"EVAL 'return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0' 1 lock ann"#;
-    for route in [Route::Direct, Route::OldLeader] {
-        // The operations for an old leader get their expiry times from the system clock.
-        Connection::new(&Store::with_clock(Clock::default()), route).check(&[
-            ("INCRBY n 5", ":5"),
-            ("INCRBY n x", "-ERR value is not an integer or out of range"),
-            ("SET lock ann NX PX 100000", "+OK"),
-            ("SET lock bob NX GET", "$3 ann"),
-            ("MGET n lock nothing", "*3 $1 5 $3 ann $-1"),
-            ("TTL lock", ":100"),
-            (release, ":1"),
-            ("EVALSHA ffffffffffffffffffffffffffffffffffffffff 0", "-NOSCRIPT ..."),
-            ("DEL n lock", ":1"),
-        ]);
-    }
-    let again = "-TRYAGAIN ...";
-    let pairs = [("RENAME a b", again), ("EVAL \"return 1\" 0", again), ("SELECT 1", "+OK"), ("DECR n", again)];
-    connect(Route::OldLeader).check(&pairs);
-}
-
 /// Members of different versions exchange this text.
 #[test]
 fn a_forwarded_batch_keeps_its_form() {

@@ -415,9 +415,9 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Runs a program as one atomic step, in order with the operations of this thread. Call [`kick`](Self::kick)
     /// afterwards, as after [`enqueue`](Self::enqueue).
     #[doc(hidden)]
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        let (operation, convert) = program.to_operation();
-        self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
+    fn run(&self, _program: Box<dyn Program>, completion: Completion) {
+        let refusal = Error::NotSupported { engine: Self::NAME, what: "a program", instead: "submit operations" };
+        completion.complete(Err(refusal));
     }
 
     /// Whether only the reserve of the disk is left. The call is cheap.

@@ -90,7 +90,7 @@ pub use execution::listings::Listing;
 #[doc(hidden)]
 pub use execution::moving;
 #[doc(hidden)]
-pub use execution::program::{Attempt, AttemptCause, Conversion, Hold, Program, run_within_limits};
+pub use execution::program::{Attempt, AttemptCause, Hold, Program, run_within_limits};
 #[doc(hidden)]
 pub use execution::round::{Admission, History, Ran, Round, Work};
 #[doc(hidden)]

@@ -7,10 +7,7 @@
 //! * a command in RESP needs no memory beyond its bytes, and every length is checked against a limit before it is
 //!   used. An inline command is copied, and has a lower limit;
 //! * after the first byte that is not valid RESP, nothing more is read.
-//!
-//! [`Decoder`], [`Replies`] and [`COMMANDS`] cover only the commands of version 0.2.
 
-mod deprecated;
 mod frame;
 mod inline;
 mod splitter;
@@ -19,9 +16,6 @@ mod version;
 pub mod write;
 
 pub use crate::pattern::{MAX_PATTERN_BYTES, Matcher, Pattern};
-pub use deprecated::{
-    COMMANDS, Client, Clients, Clock, CommandInfo, Decoder, MAX_NAME_BYTES, Missing, Replies, Reply, Step, Steps, What,
-};
 pub use frame::{MAX_ARGUMENTS, ProtocolError};
 #[doc(hidden)]
 pub use frame::{Words, peek_command};

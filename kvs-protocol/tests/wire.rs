@@ -1,7 +1,7 @@
 //! Tests that JSON messages survive a round trip, and that invalid requests are refused with the right error code.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
-use kvs_protocol::resp::{Decoder, ProtocolError, Step, What};
+use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::{
     Action, Answer, BackupEnd, BackupPart, Change, Condition, Entry, ErrorCode, Expected, Expiry, ExpiryCondition,
     Info, Page, Request, RequestId, Response, Token, Update, Verb, VerbName, WireError,
@@ -286,10 +286,7 @@ fn the_limits_of_ids_pages_and_commands_are_exact() {
         assert!(decode(&passes).is_ok(), "{passes}");
         assert_eq!(refusal(&refused).0, ErrorCode::InvalidRequest, "{refused}");
     }
-    let read = |command: &str, limit_bytes| Decoder::new(1).next(command.as_bytes(), limit_bytes);
-    let mset = |pairs: usize| format!("*{}\r\n$4\r\nMSET\r\n{}", 1 + 2 * pairs, "$1\r\nk\r\n".repeat(2 * pairs));
-    let is_accepted = |command: &str| matches!(read(command, 1_000_000), Ok(Some(Step { what: What::Ask(..), .. })));
-    assert!(is_accepted(&mset(10_000)) && !is_accepted(&mset(10_001)));
+    let read = |command: &str, limit_bytes| Splitter::default().next(command.as_bytes(), limit_bytes, |_| ());
     // The size limit applies to the whole command, not to each argument.
     let get = "*2\r\n$3\r\nGET\r\n$9\r\n123456789\r\n";
     assert!(matches!(read(get, get.len()), Ok(Some(_))));

@@ -4,7 +4,6 @@
 pub(crate) mod attachments;
 pub(crate) mod busy;
 pub(crate) mod frontend;
-pub(crate) mod old_leader;
 pub(crate) mod open_reads;
 pub(crate) mod outbox;
 pub(crate) mod pending;

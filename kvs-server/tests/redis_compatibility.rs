@@ -6,7 +6,7 @@ use crate::support;
 use kvs_commands::limits::MAX_NAME_BYTES;
 use kvs_commands::rows;
 use kvs_protocol::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
-use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
+use kvs_protocol::resp::{MAX_ARGUMENTS, MAX_PATTERN_BYTES};
 use kvs_server::limits::{Limits, MAX_NUMBERED_CURSORS, MAX_PIPELINE_REQUESTS, UNREAD_SHARE};
 use kvs_testing::resp::{Client, error, is_error};
 use support::{Process, VALUE_BYTES};
@@ -32,13 +32,6 @@ fn every_command_has_a_row_and_every_row_is_a_command() {
         assert!(documented.iter().any(|name| name == command.name), "{} has no row", command.name);
     }
     assert_eq!(documented.len(), rows().count());
-}
-
-#[test]
-fn every_released_command_keeps_its_arity() {
-    for released in COMMANDS {
-        assert!(rows().any(|row| (row.name, row.arity) == (released.name, released.arity)), "{}", released.name);
-    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use kvs_protocol::resp::Version;
 use kvs_protocol::{ErrorCode, Token};
 
 use super::clients::checked_name;
-use super::info::redis_version;
+use super::info::REDIS_VERSION;
 use super::messages::reply_later;
 use crate::args::{Args, integer, lower, quoted};
 use crate::host::Host;
@@ -75,7 +75,7 @@ fn hello(host: &dyn Host, mut args: Args) -> Result<Value> {
     }
     Ok(Value::fields([
         ("server", Value::bytes("aryavarth-kvs")),
-        ("version", Value::bytes(redis_version(host.accepts_field_times()))),
+        ("version", Value::bytes(REDIS_VERSION)),
         ("proto", Value::count(version.number())),
         ("id", Value::count(client.number)),
         ("mode", Value::bytes(if client.shards().is_some() { "cluster" } else { "standalone" })),

@@ -20,11 +20,8 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
-/// decide which commands to send. From 7.4 on, huey takes a lock with `HSETNX` and `HEXPIRE`, so a refusal of the second
-/// command would leave the lock for ever.
-pub(super) fn redis_version(accepts_field_times: bool) -> &'static str {
-    if accepts_field_times { "7.4.0" } else { "7.2.0" }
-}
+/// decide which commands to send.
+pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 /// The names of the sections that a client has asked for.
 struct Wanted(Vec<String>);
@@ -48,7 +45,7 @@ impl Wanted {
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
     let wanted = Wanted(args.map(lower).collect());
     let clients = Arc::clone(&host.client().all);
-    let report = Report { sections: host.info(), clients, accepts_field_times: host.accepts_field_times() };
+    let report = Report { sections: host.info(), clients };
     let databases = if wanted.has("keyspace") { host.databases(wanted.is_only_keyspace())? } else { None };
     Ok(reply(&wanted, report, databases.map(|all| keyspace(&all, host.client().scope()))))
 }
@@ -98,10 +95,10 @@ fn current_databases(draft: &mut Draft, estimates: &[DatabaseStats]) -> Result<V
 
 /// Without statistics, `keyspace` is `None`, because an empty section would mean "no keys".
 fn reply(wanted: &Wanted, report: Report, keyspace: Option<Section>) -> Value {
-    let Report { mut sections, clients, accepts_field_times } = report;
+    let Report { mut sections, clients } = report;
     sections.retain(|(name, _)| wanted.has(name));
     if let Some((_, fields)) = sections.iter_mut().find(|(name, _)| *name == "server") {
-        fields.insert(0, ("redis_version".to_owned(), redis_version(accepts_field_times).to_owned()));
+        fields.insert(0, ("redis_version".to_owned(), REDIS_VERSION.to_owned()));
     }
     if wanted.names_any(&["commandstats", "all", "everything"]) {
         sections.push(("commandstats", clients.statistics.fields()));

@@ -64,7 +64,7 @@ pub(crate) fn mentioned_scripts<'a>(
 }
 
 /// The error after which clients send the script's text.
-pub(crate) fn no_script() -> Failure {
+fn no_script() -> Failure {
     Failure { code: ErrorCode::UnknownVerb, text: "NOSCRIPT No matching script. Please use EVAL.".to_owned() }
 }
 

@@ -17,7 +17,6 @@ pub(crate) enum Route {
     Direct,
     /// As JSON, to a leader whose cache of scripts is empty.
     Forwarded,
-    OldLeader,
 }
 
 pub(crate) struct Connection {
@@ -88,10 +87,6 @@ impl Connection {
             request => return Ok(to_outcome(request.run(&self.host), self.host.client().version())),
         };
         batch.attach_scripts();
-        if self.route == Route::OldLeader {
-            let (operation, convert) = batch.to_operation();
-            return convert(self.store.engine.execute(operation));
-        }
         if self.route == Route::Forwarded {
             let stamps = batch.stamps().unwrap_or_default().to_vec();
             batch =

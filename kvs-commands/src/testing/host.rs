@@ -86,7 +86,7 @@ struct TestReporter(Arc<Clients>);
 
 impl Reporter for TestReporter {
     fn report(&self, _: bool) -> Option<Report> {
-        Some(Report { sections: sections(), clients: Arc::clone(&self.0), accepts_field_times: true })
+        Some(Report { sections: sections(), clients: Arc::clone(&self.0) })
     }
 
     fn databases(&self) -> Vec<DatabaseStats> {

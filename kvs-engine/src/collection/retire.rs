@@ -8,8 +8,8 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::error::Result;
 use crate::execution::draft::Draft;
-use crate::execution::program::{Conversion, Program};
-use crate::interface::operation::{Operation, Outcome};
+use crate::execution::program::Program;
+use crate::interface::operation::Outcome;
 
 /// Retires the oldest records in the journal of this stored key. It changes no element, and makes no event.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,10 +43,5 @@ impl Program for Retire {
 
     fn to_json(&self) -> Box<RawValue> {
         to_raw_value(self).expect("a key can be serialized")
-    }
-
-    /// An engine or a leader without programs has no journals, so this does nothing.
-    fn to_operation(&self) -> (Operation, Conversion) {
-        (Operation::Batch(Vec::new()), Box::new(|result| result))
     }
 }

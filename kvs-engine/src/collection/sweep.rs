@@ -8,13 +8,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::execution::draft::btree::pages::Pages;
 use crate::execution::draft::{Draft, Held};
 use crate::execution::moving::mark_key;
-use crate::execution::program::{Conversion, Program};
+use crate::execution::program::Program;
 use crate::interface::database::TRASH;
-use crate::interface::operation::{Operation, Outcome};
+use crate::interface::operation::Outcome;
 use crate::pages::head::node::Node;
 use crate::pages::head::{journal_key, parse_head};
 
@@ -95,11 +95,5 @@ impl Program for Sweep {
     fn to_json(&self) -> Box<RawValue> {
         let json = Json { sweep: String::from_utf8_lossy(&self.0).into_owned() };
         to_raw_value(&json).expect("a string can be serialized")
-    }
-
-    /// An engine or a leader without programs has no collections, so this only reads the record.
-    fn to_operation(&self) -> (Operation, Conversion) {
-        let refusal = Error::WrongValue { reason: "this store can't free the pages of collections" };
-        (Operation::Get { key: self.0.clone() }, Box::new(|result| result.and(Err(refusal))))
     }
 }

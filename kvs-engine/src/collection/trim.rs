@@ -8,9 +8,9 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::hash::Hash;
 use crate::error::Result;
 use crate::execution::draft::{Draft, version_of};
-use crate::execution::program::{Conversion, Program};
+use crate::execution::program::Program;
 use crate::interface::kind::Kind;
-use crate::interface::operation::{Operation, Outcome};
+use crate::interface::operation::Outcome;
 use crate::interface::text::Key;
 
 /// The number of fields that one trim removes. Each changes another page, and a leader serves no client meanwhile.
@@ -69,11 +69,6 @@ impl Program for Trim {
 
     fn to_json(&self) -> Box<RawValue> {
         to_raw_value(&Json { trim: self.0.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
-    }
-
-    /// An engine or a leader without programs has no hashes, so this does nothing.
-    fn to_operation(&self) -> (Operation, Conversion) {
-        (Operation::Batch(Vec::new()), Box::new(|result| result))
     }
 }
 

@@ -14,10 +14,10 @@ use crate::collection::{GroupPart, Hash, List, Set, SortedSet, Stream};
 use crate::engine::Store;
 use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
-use crate::execution::program::{Conversion, Program};
+use crate::execution::program::Program;
 use crate::interface::completion::Completion;
 use crate::interface::kind::{Kind, WRONG_TYPE};
-use crate::interface::operation::{Operation, Outcome};
+use crate::interface::operation::Outcome;
 use crate::pages::head::stream_id_label;
 
 /// A line takes no further element that would make its elements longer than this, in bytes.
@@ -204,10 +204,5 @@ impl Program for ReadLine {
     /// No leader accepts this program, because a dump reads a store of its own process.
     fn to_json(&self) -> Box<RawValue> {
         to_raw_value("dump").expect("a string can be serialized")
-    }
-
-    /// An engine without programs has no collections, so the key has no line.
-    fn to_operation(&self) -> (Operation, Conversion) {
-        (Operation::Get { key: self.key.clone() }, Box::new(|result| result))
     }
 }

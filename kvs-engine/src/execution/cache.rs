@@ -8,12 +8,12 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::error::Result;
 use crate::execution::draft::Draft;
-use crate::execution::program::{Conversion, Program};
+use crate::execution::program::Program;
 use crate::interface::completion::Completion;
 use crate::interface::database::{is_internal, split};
 use crate::interface::kind::Kind;
 use crate::interface::limits::ProgramLimits;
-use crate::interface::operation::{Mutation, Operation, Outcome};
+use crate::interface::operation::Outcome;
 pub use crate::interface::stats::EvictionCause;
 use crate::interface::text::Key;
 
@@ -147,11 +147,6 @@ impl Program for Evict {
     fn to_json(&self) -> Box<RawValue> {
         to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() })
             .expect("keys can be written as JSON")
-    }
-
-    fn to_operation(&self) -> (Operation, Conversion) {
-        let removals = self.keys.iter().map(|key| Mutation::Remove { key: key.clone() });
-        (Operation::Batch(removals.collect()), Box::new(|result| result))
     }
 }
 

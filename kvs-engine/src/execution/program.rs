@@ -1,4 +1,4 @@
-//! Defines `Program`, a request whose reads and writes depend on each other in ways that no [`Operation`] expresses.
+//! Defines `Program`, a request whose reads and writes depend on each other in ways that no `Operation` expresses.
 //! Redis commands, transactions and scripts are programs.
 
 use std::borrow::Cow;
@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use crate::error::Result;
 use crate::execution::draft::Draft;
 use crate::interface::limits::ProgramLimits;
-use crate::interface::operation::{Operation, Outcome};
+use crate::interface::operation::Outcome;
 
 /// One try of a blocking command whose client takes turns with the clients of other members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,9 +130,6 @@ pub trait Program: Send + Sync + 'static {
     /// Returns an [attachment](Self::to_detached_json) to a program that another member has forwarded.
     #[doc(hidden)]
     fn attach(&mut self, _name: String, _text: Arc<[u8]>) {}
-
-    /// The program as one operation, for an engine or a leader that can't run programs.
-    fn to_operation(&self) -> (Operation, Conversion);
 }
 
 /// Runs a program. If its changes exceed its limit, the program fails and changes nothing.
@@ -145,6 +142,3 @@ pub fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result
     let result = program.run(draft);
     draft.check_final_size().and(result)
 }
-
-/// Converts the result of [`Program::to_operation`] to the result of the program.
-pub type Conversion = Box<dyn FnOnce(Result<Outcome>) -> Result<Outcome> + Send>;

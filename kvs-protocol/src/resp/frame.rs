@@ -173,21 +173,6 @@ impl<'a> Words<'a> {
         Self { bytes: command, at, left: count }
     }
 
-    /// Resumes reading `command` at offset `at`, with `left` words remaining.
-    pub(super) fn resume(command: &'a [u8], at: usize, left: usize) -> Self {
-        Self { bytes: command, at, left }
-    }
-
-    /// The next word; empty if no word is left.
-    pub(super) fn word(&mut self) -> &'a [u8] {
-        self.next().unwrap_or_default()
-    }
-
-    /// A copy of the next word; empty if no word is left.
-    pub(super) fn owned(&mut self) -> Vec<u8> {
-        self.word().to_vec()
-    }
-
     /// The number of words that are left.
     #[must_use]
     pub fn left(&self) -> usize {
@@ -198,11 +183,6 @@ impl<'a> Words<'a> {
     #[must_use]
     pub fn command_bytes(&self) -> usize {
         self.bytes.len()
-    }
-
-    /// The position of the next word.
-    pub(super) fn position(&self) -> usize {
-        self.at
     }
 }
 

@@ -16,7 +16,7 @@ use super::write::{write_array, write_bulk};
 pub(super) const MAX_INLINE_BYTES: usize = 64 * 1024;
 
 /// A command in RESP. It is overwritten on drop, because it may contain a token.
-pub(super) type Encoded = Zeroizing<Vec<u8>>;
+type Encoded = Zeroizing<Vec<u8>>;
 
 /// Whether an inline command can begin with this byte. Other bytes suggest JSON, another protocol, or RESP with a wrong
 /// length.

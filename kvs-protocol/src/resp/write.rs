@@ -1,29 +1,8 @@
-//! Writes the elements of a RESP response: simple strings, numbers, arrays, maps, sets and bytes.
-
-use std::fmt::Display;
-use std::io::Write as _;
-
-/// Writes a simple string, which must not contain a line end.
-pub fn write_word(out: &mut Vec<u8>, word: &str) {
-    out.push(b'+');
-    out.extend_from_slice(word.as_bytes());
-    out.extend_from_slice(b"\r\n");
-}
-
-/// Writes a whole number.
-pub fn write_integer(out: &mut Vec<u8>, number: impl Display) {
-    write!(out, ":{number}\r\n").expect("writing into memory can't fail");
-}
+//! Writes the elements of a RESP response: arrays, maps, sets and bytes.
 
 /// Writes the header of an array with `length` elements.
 pub fn write_array(out: &mut Vec<u8>, length: usize) {
     write_header(out, b'*', length);
-}
-
-/// Writes an array header, and then calls `write` for each item.
-pub fn write_list<T>(out: &mut Vec<u8>, items: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
-    write_array(out, items.len());
-    items.iter().for_each(|item| write(out, item));
 }
 
 /// Writes the header of a map with `pairs` entries. Only RESP3 has maps.

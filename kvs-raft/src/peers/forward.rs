@@ -8,23 +8,21 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::{Limits, Work};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::io::AsyncWriteExt as _;
 
 use super::connection::{Connection, Writer};
-use super::in_flight::{Conversions, InFlight};
+use super::in_flight::InFlight;
 use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
 use super::read_link::ReadLink;
-use crate::base::level::{ONE_SERVER_LEVEL, PROGRAM_LEVEL};
+use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::base::tasks::{Task, sleep};
 use crate::requests::attachments::Attachments;
 use crate::requests::frontend::Frontend;
-use crate::requests::old_leader;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
 use crate::requests::work;
 use crate::storage::types::Metrics;
@@ -102,15 +100,14 @@ impl Forwarder {
             }
             batch.waive_receipts(&self.frontend.queue.open_reads);
         }
-        let (line, conversions) =
-            encode(&batch, connection.level, self.frontend.store.options.limits, &mut connection.attachments);
-        self.frontend.queue.requeue_after(&mut batch, conversions.len());
+        let (line, count) = encode(&batch, connection.level, &mut connection.attachments);
+        self.frontend.queue.requeue_after(&mut batch, count);
         let sent = {
             let mut in_flight = connection.in_flight.locked();
             if in_flight.is_broken {
                 return Err(batch);
             }
-            in_flight.push(batch, conversions, line.len())
+            in_flight.push(batch, count, line.len())
         };
         let lost = async {
             while sent.is_pending() && !connection.in_flight.locked().is_broken {
@@ -158,38 +155,37 @@ impl Forwarder {
     }
 }
 
-/// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit), for a leader of
-/// `level`. Returns one conversion for each of these requests.
-fn encode(batch: &PendingBatch, level: u32, limits: Limits, sent: &mut Attachments) -> (Vec<u8>, Conversions) {
-    let (mut line, mut conversions) = (br#"{"submit":["#.to_vec(), Vec::new());
+/// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit). Returns their number
+/// too.
+fn encode(batch: &PendingBatch, level: u32, sent: &mut Attachments) -> (Vec<u8>, usize) {
+    let mut line = br#"{"submit":["#.to_vec();
+    let mut count = 0;
     for (work, waives_receipt) in batch.with_waivers() {
         if line.len() >= MAX_BYTES {
             break;
         }
-        if !conversions.is_empty() {
+        if count > 0 {
             line.push(b',');
         }
-        let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
-        let (adapted, conversion) = adapted.unzip();
         if waives_receipt {
             work::encode_without_receipt(work, level, sent, &mut line);
         } else {
-            work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, sent, &mut line);
+            work::encode(work, level, sent, &mut line);
         }
-        conversions.push(conversion);
+        count += 1;
     }
     line.extend_from_slice(b"]}\n");
-    (line, conversions)
+    (line, count)
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
     use kvs_engine::cache::Evict;
-    use kvs_engine::{Completion, Operation, Outcome, Program};
+    use kvs_engine::{Completion, Operation, Outcome, Program, Work};
 
     use super::*;
-    use crate::base::level::{Feature, LEVEL};
+    use crate::base::level::LEVEL;
     use crate::base::platform::simulate;
     use crate::requests::pending::Origin;
     use crate::requests::queue::Queue;
@@ -201,8 +197,8 @@ mod tests {
         queue
     }
 
-    fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Conversions) {
-        super::encode(batch, level, limits, &mut Attachments::default())
+    fn encode(batch: &PendingBatch, level: u32) -> (Vec<u8>, usize) {
+        super::encode(batch, level, &mut Attachments::default())
     }
 
     fn write(key: &str) -> Work {
@@ -214,9 +210,8 @@ mod tests {
         simulate(0, async {
             let get = Work::Operation(Operation::Get { key: b"k".into() });
             let batch = queue_of([write("k"), get]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
             assert!(include_str!("../../tests/fixtures/messages-3.jsonl").ends_with(&line(LEVEL)));
-            assert_eq!(line(2).trim_end(), r#"{"submit":[{"set":{"key":"k","value":"1"}},{"get":{"key":"k"}}]}"#);
         });
     }
 
@@ -256,10 +251,6 @@ mod tests {
             detach("name", b"text");
             self.to_json()
         }
-
-        fn to_operation(&self) -> (Operation, kvs_engine::Conversion) {
-            self.0.to_operation()
-        }
     }
 
     #[test]
@@ -267,7 +258,7 @@ mod tests {
         simulate(0, async {
             let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
             assert_eq!(line(8), include_str!("../../tests/fixtures/messages-8.jsonl"));
             assert_eq!(line(7), line(8).replace(r#","client":7"#, ""));
         });
@@ -277,7 +268,7 @@ mod tests {
     fn a_leader_of_level_9_gets_an_attachment_once() {
         simulate(0, async {
             let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()])))));
-            let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9, Limits::default());
+            let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9);
             assert!(include_bytes!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
         });
     }
@@ -287,23 +278,9 @@ mod tests {
         simulate(0, async {
             let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
             assert!(include_str!("../../tests/fixtures/messages-12.jsonl").starts_with(&line(12)));
             assert_eq!(line(11), line(12).replace(r#","stamps":[41],"hold":{"id":9,"queues":[1]}"#, ""));
-        });
-    }
-
-    #[test]
-    fn an_old_leader_gets_no_reserved_key_and_no_key_of_another_database() {
-        simulate(0, async {
-            let set = Work::Operation(Operation::Set { key: b"\0kvs/1/k".into(), value: Vec::new() });
-            let batch = queue_of([write("k"), write("\0kvs/1/k"), set, write("\0raft/k")]).next_batch().await.unwrap();
-            let (line, conversions) = encode(&batch, 1, Limits::default());
-            assert!(!String::from_utf8(line).unwrap().contains("/k"));
-            let results: Vec<_> = conversions.into_iter().flatten().map(|convert| convert(Ok(Outcome::Done))).collect();
-            let refused = Err(Feature::Databases.old_member());
-            assert_eq!(results[..3], [Ok(Outcome::Number(1)), refused.clone(), refused]);
-            assert!(results[3].is_err());
         });
     }
 
@@ -312,7 +289,7 @@ mod tests {
         simulate(0, async {
             let queue = queue_of([write(&"k".repeat(MAX_BYTES)), write("a"), write("b")]);
             let mut first = queue.next_batch().await.unwrap();
-            let count = encode(&first, LEVEL, Limits::default()).1.len();
+            let count = encode(&first, LEVEL).1;
             queue.requeue_after(&mut first, count);
             let second = queue.next_batch().await.unwrap();
             queue.requeue(first);

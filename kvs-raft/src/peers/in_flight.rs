@@ -3,19 +3,14 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use kvs_engine::Conversion;
-
 use crate::requests::pending::{PendingBatch, SentBatch};
 use crate::requests::queue::Queue;
 use crate::storage::receipts::{Fate, Receipts};
 use crate::storage::wire_result::WireResult;
 
-/// For each request of a batch, the conversion of its result if the request was adapted to an old leader.
-pub(super) type Conversions = Vec<Option<Conversion>>;
-
 pub(super) struct InFlight {
-    /// The batches, oldest first, with one conversion for each request that has no result yet.
-    batches: VecDeque<(SentBatch, Conversions)>,
+    /// The batches, oldest first, each with the number of its requests that have no result yet.
+    batches: VecDeque<(SentBatch, usize)>,
     queue: Arc<Queue>,
     receipts: Arc<Receipts>,
     /// Whether the connection takes no further batch.
@@ -42,29 +37,24 @@ impl InFlight {
         self.batches.front().is_none_or(|(sent, _)| sent.has_memory())
     }
 
-    /// Adds a batch that is about to be sent in `bytes` bytes.
-    pub(super) fn push(&mut self, batch: PendingBatch, conversions: Conversions, bytes: usize) -> SentBatch {
+    /// Adds a batch of `count` requests that is about to be sent in `bytes` bytes.
+    pub(super) fn push(&mut self, batch: PendingBatch, count: usize, bytes: usize) -> SentBatch {
         let sent = self.queue.mark_sent(batch, bytes);
-        self.receipts.record_sent(conversions.len());
-        self.batches.push_back((sent.clone(), conversions));
+        self.receipts.record_sent(count);
+        self.batches.push_back((sent.clone(), count));
         sent
     }
 
     /// Completes the first requests of the oldest batch.
     pub(super) fn complete(&mut self, results: Vec<WireResult>) {
-        let Some((sent, conversions)) = self.batches.front_mut() else { return };
-        let count = results.len().min(conversions.len());
+        let Some((sent, unanswered)) = self.batches.front_mut() else { return };
+        let count = results.len().min(*unanswered);
         self.receipts.record_answered(count);
-        let results =
-            results.into_iter().zip(conversions.drain(..count)).map(|(result, conversion)| match conversion {
-                Some(convert) => convert(result.into()),
-                None => result.into(),
-            });
-        match sent.take_first(count) {
-            Some(batch) => batch.complete(results),
-            None => drop(results),
+        *unanswered -= count;
+        if let Some(batch) = sent.take_first(count) {
+            batch.complete(results.into_iter().map(Into::into));
         }
-        self.batches.pop_front_if(|(_, conversions)| conversions.is_empty());
+        self.batches.pop_front_if(|(_, unanswered)| *unanswered == 0);
     }
 
     /// Returns all requests to the queue, because the leader has refused them.
@@ -78,8 +68,8 @@ impl InFlight {
         self.is_broken = true;
         let mut all_fates = self.receipts.end(is_settled);
         let mut passed = BTreeSet::new();
-        for (sent, conversions) in self.batches.drain(..).rev() {
-            let fates: Vec<Fate> = all_fates.split_off(all_fates.len() - conversions.len());
+        for (sent, unanswered) in self.batches.drain(..).rev() {
+            let fates: Vec<Fate> = all_fates.split_off(all_fates.len() - unanswered);
             let Some(mut batch) = sent.take() else { continue };
             if batch.settle(fates, &mut passed) {
                 self.queue.count_failure();

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use kvs_engine::collection::{List, Retire, Sweep, rename};
-use kvs_engine::{Conversion, Draft, Error, Held, Operation, Outcome, Program, Result};
+use kvs_engine::{Draft, Error, Held, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -162,14 +162,6 @@ impl Program for Script {
 
     fn to_json(&self) -> Box<RawValue> {
         to_raw_value(self).unwrap()
-    }
-
-    fn to_operation(&self) -> (Operation, Conversion) {
-        let operation = match self {
-            Self::Write(key, None) => Operation::Set { key: key.clone().into(), value: b"1".into() },
-            other => panic!("no test sends {other:?} to an old leader"),
-        };
-        (operation, Box::new(|result| result.map(|_| Outcome::Number(1))))
     }
 }
 

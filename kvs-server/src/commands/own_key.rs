@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::mpsc;
 
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Completion, Conversion, Draft, Error, Operation, Outcome, Program};
+use kvs_engine::{Completion, Draft, Error, Outcome, Program};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
@@ -37,9 +37,5 @@ impl Program for Read {
     /// A command opens no replicated store, so this program is never sent.
     fn to_json(&self) -> Box<RawValue> {
         RawValue::NULL.to_owned()
-    }
-
-    fn to_operation(&self) -> (Operation, Conversion) {
-        (Operation::Get { key: self.0.clone() }, Box::new(|result| result))
     }
 }

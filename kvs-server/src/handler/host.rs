@@ -134,10 +134,6 @@ impl Host for ConnectionHost<'_> {
         self.scripts.long_runs.clear();
     }
 
-    fn accepts_field_times(&self) -> bool {
-        self.store.accepts_field_times()
-    }
-
     fn is_durable(&self) -> bool {
         self.server_info.is_durable
     }

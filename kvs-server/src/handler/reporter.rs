@@ -35,11 +35,7 @@ impl Reporter for ServerReporter {
         let mut sections =
             redis_info::sections(&server_info, stats.as_ref(), &scripts, waiting.figures(), Some(self.port));
         sections.extend(self.feed.upgrade().map(|feed| redis_info::writes(&feed.writes)));
-        Some(Report {
-            sections,
-            clients: Arc::clone(&waiting.clients),
-            accepts_field_times: store.accepts_field_times(),
-        })
+        Some(Report { sections, clients: Arc::clone(&waiting.clients) })
     }
 
     fn databases(&self) -> Vec<DatabaseStats> {

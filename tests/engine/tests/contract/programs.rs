@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
 use kvs_engine::{
-    Action, Completion, Conversion, Draft, Error, Expected, KvsEngine, Observer, Operation, Options, Outcome, Program,
-    Result,
+    Action, Completion, Draft, Error, Expected, KvsEngine, Observer, Operation, Options, Outcome, Program, Result,
 };
 use serde_json::value::RawValue;
 
@@ -43,10 +42,6 @@ impl<F: Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static> Program f
 
     fn to_json(&self) -> Box<RawValue> {
         unreachable!("only a replicated store sends programs")
-    }
-
-    fn to_operation(&self) -> (Operation, Conversion) {
-        unreachable!("these engines run programs")
     }
 }
 
