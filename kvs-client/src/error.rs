@@ -263,7 +263,7 @@ mod tests {
     fn every_error_names_cause_place_and_next_step() {
         let (place, cause) = (|| "here".to_owned(), || io::Error::other("a cause"));
         let refused = |code| Error::Refused { place: place(), error: WireError::new(code, "a cause") };
-        let of_role = WireError::new(ErrorCode::Forbidden, Refusal::Role.message("a cause"));
+        let of_role = WireError::refused(ErrorCode::Forbidden, Refusal::Role, "a cause");
         for (error, cause, place, next) in [
             (cannot_read("here", &cause()), "a cause", "here", "check its name"),
             (cannot_write("here", &cause()), "a cause", "here", "check its directory"),

@@ -105,7 +105,7 @@ impl Output {
             }
             Self::Json => {
                 let mut object = Vec::new();
-                entry.encode(&mut object);
+                entry.encode(0, &mut object);
                 written.extend_from_slice(escape::json(&String::from_utf8_lossy(&object)).as_bytes());
                 written.push(b'\n');
             }

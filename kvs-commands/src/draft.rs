@@ -8,7 +8,7 @@ use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_F
 use kvs_engine::database::{DatabaseStats, OWN, is_internal, split, stored_key};
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::{
-    Action, ChangedKey, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _, WRONG_TYPE,
+    Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _,
 };
 use kvs_protocol::channels::KEYSPACE;
 
@@ -88,7 +88,7 @@ impl<'a, 's> Draft<'a, 's> {
     /// The value and expiry of a string.
     pub(crate) fn string(&mut self, key: &Key) -> Result<Option<Held>> {
         match self.get(key)? {
-            Some(held) if held.kind != Kind::String => Err(WRONG_TYPE.into()),
+            Some(held) if held.kind != Kind::String => Err(Error::WrongType.into()),
             held => Ok(held),
         }
     }

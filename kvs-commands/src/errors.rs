@@ -1,7 +1,7 @@
 //! Converts the errors of the engine for clients.
 
-use kvs_engine::lanes::OVERTAKEN;
-use kvs_engine::{Error, MemoryBudget};
+use kvs_engine::{Error, Measure};
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 
 /// Advice that is appended to the error for a value that is too long.
@@ -12,11 +12,25 @@ pub const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets 
 pub fn wire_error(error: &Error) -> WireError {
     let mut message = error.to_string();
     message.push_str(match error {
-        Error::TooLarge { what: "value", .. } => VALUE_LIMIT_ADVICE,
-        Error::TooLarge { what: MemoryBudget::NAME, .. } => "; send it in parts, or raise the server's memory limit",
+        Error::TooLarge { what: Measure::Value, .. } => VALUE_LIMIT_ADVICE,
+        Error::TooLarge { what: Measure::BatchMemory, .. } => "; send it in parts, or raise the server's memory limit",
         _ => "",
     });
-    WireError::new(code_of(error), message)
+    WireError { code: code_of(error), message, refusal: refusal_of(error) }
+}
+
+/// The kind of an error that shares its code with others.
+const fn refusal_of(error: &Error) -> Option<Refusal> {
+    Some(match error {
+        Error::Moved { .. } => Refusal::Moved,
+        Error::ClusterDown { .. } | Error::SlotArriving => Refusal::ClusterDown,
+        Error::CrossSlot => Refusal::CrossSlot,
+        Error::ReadOnly { .. } => Refusal::ReadOnly,
+        Error::WrongType => Refusal::WrongType,
+        Error::TooLarge { what: Measure::Batch, .. } => Refusal::TooManyChanges,
+        Error::TooManyFiles => Refusal::TooManyFiles,
+        _ => return None,
+    })
 }
 
 /// Maps an error of the engine to the error code that clients receive.
@@ -25,12 +39,17 @@ fn code_of(error: &Error) -> ErrorCode {
         Error::KeyNotFound => ErrorCode::KeyNotFound,
         Error::TooLarge { .. } => ErrorCode::TooLarge,
         Error::WrongCursor => ErrorCode::InvalidRequest,
-        Error::WrongValue { .. } if *error == OVERTAKEN => ErrorCode::NoLeader,
-        Error::WrongValue { .. } => ErrorCode::WrongValue,
+        Error::WrongValue { .. }
+        | Error::WrongType
+        | Error::Moved { .. }
+        | Error::ClusterDown { .. }
+        | Error::SlotArriving
+        | Error::CrossSlot
+        | Error::ReadOnly { .. } => ErrorCode::WrongValue,
         Error::NotSupported { .. } => ErrorCode::NotSupported,
         Error::NoSpace => ErrorCode::NoSpace,
         Error::TooManyFiles => ErrorCode::Busy,
-        Error::NoLeader => ErrorCode::NoLeader,
+        Error::NoLeader | Error::Overtaken => ErrorCode::NoLeader,
         Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         Error::Closed => ErrorCode::ShuttingDown,
         Error::Poisoned { .. } => ErrorCode::Poisoned,
@@ -46,19 +65,25 @@ fn code_of(error: &Error) -> ErrorCode {
 
 #[cfg(test)]
 mod tests {
-    use kvs_engine::WRONG_TYPE;
-    use kvs_protocol::refusal::Refusal;
-
     use super::*;
 
     /// The engine does not depend on the protocol, so it writes these messages itself.
     #[test]
-    fn the_refusals_of_the_engine_are_recognized() {
+    fn clients_recognize_each_refusal_of_the_engine_by_its_message() {
         let too_large = |what| Error::TooLarge { what, bytes: 3, limit_bytes: 2 };
-        let refusal_of = |error| Refusal::of(&wire_error(&error).message);
-        assert_eq!(refusal_of(WRONG_TYPE), Some(Refusal::WrongType));
-        assert_eq!(refusal_of(too_large("batch")), Some(Refusal::TooManyChanges));
-        assert_eq!(refusal_of(too_large("value")), None);
-        assert_eq!(Error::TooManyFiles.to_string(), Refusal::TooManyFiles.opening());
+        for (error, expected) in [
+            (Error::Moved { slot: 7, address: "here:1".into() }, Some(Refusal::Moved)),
+            (Error::ClusterDown { reason: "wait".into() }, Some(Refusal::ClusterDown)),
+            (Error::SlotArriving, Some(Refusal::ClusterDown)),
+            (Error::CrossSlot, Some(Refusal::CrossSlot)),
+            (Error::ReadOnly { reason: "moved".into() }, Some(Refusal::ReadOnly)),
+            (Error::WrongType, Some(Refusal::WrongType)),
+            (Error::TooManyFiles, Some(Refusal::TooManyFiles)),
+            (too_large(Measure::Batch), Some(Refusal::TooManyChanges)),
+            (too_large(Measure::Value), None),
+        ] {
+            let WireError { message, refusal, .. } = wire_error(&error);
+            assert_eq!((refusal, Refusal::of(&message)), (expected, expected), "{message}");
+        }
     }
 }

@@ -56,7 +56,7 @@ pub trait Host {
     fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError>;
     /// Passes each key of a scan to `visit`, until `visit` returns `false`.
     fn visit_keys(&self, database: u8, visit: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<(), WireError>;
-    /// See [`KvsEngine::list_at_once`](kvs_engine::KvsEngine::list_at_once).
+    /// See [`Backend::list_at_once`](kvs_engine::Backend::list_at_once).
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>, WireError>;
     /// The memory that a reply may take before it is encoded, in bytes.
     fn reply_memory_bytes(&self) -> usize {

@@ -12,13 +12,20 @@ pub use operations::{batch, operation_of};
 
 use crate::args::check_name;
 use crate::label::Label;
-use crate::row::{MANAGE, READ, Row, Run};
+use crate::row::{MANAGE, Pace, READ, Row, Run};
 use crate::table::named;
 
 /// A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
 pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
 /// The row of a `watch`. The metrics count its start.
 pub const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
+/// The log exposes as much as a backup.
+const LOG: &Row = &Row::new("log", 1, MANAGE, Run::Help, "Streams the Raft log.").label(Label::Backup);
+/// A forfeit blocks until it is in the log.
+const FORFEIT: &Row = &Row::new("forfeit", 1, MANAGE, Run::Help, "Gives up a shard's keys.").pace(Pace::AllKeys);
+/// A compaction removes no key, so it needs the rights of a backup. It blocks until the other members have answered.
+const COMPACT: &Row =
+    &Row::new("compact", 1, MANAGE, Run::Help, "Compacts the members.").label(Label::Backup).pace(Pace::AllKeys);
 /// The row of a `get`.
 pub const GET: &Row = named("get");
 /// The row of a `set`.
@@ -32,7 +39,7 @@ pub fn row_of(verb: &Verb) -> &'static Row {
     match verb {
         Verb::Get { .. } => GET,
         Verb::Set { .. } => SET,
-        Verb::Ping | Verb::Unwatch => const { named("ping") },
+        Verb::Ping => const { named("ping") },
         Verb::Auth { .. } => const { named("auth") },
         Verb::Exists { .. } => const { named("exists") },
         Verb::Length { .. } => const { named("strlen") },
@@ -41,21 +48,24 @@ pub fn row_of(verb: &Verb) -> &'static Row {
         Verb::Take { .. } => const { named("getdel") },
         Verb::Remove { .. } => const { named("del") },
         Verb::Batch(changes) if !changes.iter().any(is_conditional) => const { named("mset") },
-        Verb::Batch(_) | Verb::Transaction { .. } => const { named("msetnx") },
+        Verb::Batch(_) => const { named("msetnx") },
         Verb::Update(update) => match update.action {
             Action::Set { .. } if update.condition == Expected::Anything => SET,
             Action::Set { .. } => const { named("setnx") },
             Action::Remove => const { named("del") },
-            Action::Add { .. } | Action::AddDecimal { .. } | Action::Append { .. } => const { named("incrby") },
+            Action::Add { .. } => const { named("incrby") },
             Action::Expire { .. } => const { named("pexpire") },
             Action::ReadExpiry => const { named("pttl") },
         },
-        Verb::Watch { .. } => const { named("watch") },
-        Verb::Scan { .. } | Verb::Keys { .. } => const { named("scan") },
+        Verb::Scan { .. } => const { named("scan") },
         Verb::Count => const { named("dbsize") },
-        Verb::Clear { .. } | Verb::ClearMatching { .. } => const { named("flushdb") },
+        Verb::Clear { .. } => const { named("flushdb") },
         Verb::Info { .. } => const { named("info") },
         Verb::Backup => BACKUP,
+        Verb::Watch(_) => WATCH,
+        Verb::Log(_) => LOG,
+        Verb::Forfeit => FORFEIT,
+        Verb::Compact(_) => COMPACT,
     }
 }
 

@@ -52,16 +52,16 @@ impl Scope {
     /// # Errors
     /// [`ErrorCode::Forbidden`].
     pub fn check(self, needed: Self) -> Result<(), WireError> {
-        let message = match needed.0 & !self.0 {
-            0 => return Ok(()),
-            FLUSH => Refusal::Flush.opening().to_owned(),
+        match needed.0 & !self.0 {
+            0 => Ok(()),
+            FLUSH => Err(WireError::refused(ErrorCode::Forbidden, Refusal::Flush, "")),
             _ => {
                 let own = (0..DATABASES).filter(|number| self.covers(Self::database(*number)));
                 let own = own.map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
-                Refusal::Database.message(format_args!("[{own}]; select one of them, or use another token"))
+                let detail = format!("[{own}]; select one of them, or use another token");
+                Err(WireError::refused(ErrorCode::Forbidden, Refusal::Database, detail))
             }
-        };
-        Err(WireError::new(ErrorCode::Forbidden, message))
+        }
     }
 
     /// The scope as a number below 2^17, for atomic variables and for other members.

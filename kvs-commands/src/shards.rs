@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kvs_protocol::ErrorCode;
-use kvs_protocol::refusal::{Refusal, cluster_down};
-use kvs_protocol::shards::{MoveStep, Moved, SLOTS, Slots, Status, slot_of};
+use kvs_engine::Error;
+use kvs_protocol::shards::{MoveStep, Moved, NO_OWNER, SLOTS, Slots, Status, slot_of};
 
 use crate::value::{Failure, Result};
 
@@ -89,7 +88,7 @@ impl Shards {
         if slots.next().is_none_or(|first| slots.all(|slot| slot == first)) {
             return Ok(());
         }
-        self.refuse(command, || Refusal::CrossSlot.opening().to_owned())
+        self.refuse(command, || Error::CrossSlot.to_string())
     }
 
     /// Like [`check`](Self::check), for a script that accesses a slot in which it has declared no key.
@@ -101,22 +100,22 @@ impl Shards {
 
     /// Refuses a shard channel or a key of another shard, as far as this member knows. A target admits all, because its
     /// slots may be on their way.
-    pub(crate) fn check_owner(&self, name: &[u8]) -> Result<()> {
+    pub(crate) fn check_owner(&self, name: &[u8]) -> kvs_engine::Result<()> {
         let (status, slot) = (self.current(), slot_of(name));
         if status.slots.contains(slot) || status.step == Some(MoveStep::Importing) {
             return Ok(());
         }
-        let text = match status.map.as_ref().and_then(|map| map.owner(slot)).filter(|it| it.number != status.number) {
-            Some(owner) => Moved::to(slot, owner).to_string(),
-            None => cluster_down::NO_OWNER.to_owned(),
-        };
-        Err(Failure { code: ErrorCode::WrongValue, text })
+        let owner = status.map.as_ref().and_then(|map| map.owner(slot)).filter(|it| it.number != status.number);
+        Err(match owner {
+            Some(owner) => Error::Moved { slot, address: Moved::to(slot, owner).address },
+            None => Error::ClusterDown { reason: NO_OWNER.into() },
+        })
     }
 
     /// Redirects a command of a transaction when it is queued. Some clients would repeat only a redirected `EXEC`.
     pub(crate) fn check_queued(&self, key: Option<&[u8]>) -> Result<()> {
         match key.map(|key| self.check_owner(key)) {
-            Some(Err(failure)) if Refusal::of(&failure.text) == Some(Refusal::Moved) => Err(failure),
+            Some(Err(error @ Error::Moved { .. })) => Err(error.into()),
             _ => Ok(()),
         }
     }

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use kvs_engine::Error;
-use kvs_engine::lanes::OVERTAKEN;
+use kvs_engine::{Error, Measure};
 use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
@@ -201,7 +200,7 @@ impl Failure {
         match limits.result_bytes {
             _ if bytes > MAX_REPLY_BYTES => Err(Self::reply_too_large()),
             limit_bytes if bytes > limit_bytes => {
-                Err(Error::TooLarge { what: "reply in memory", bytes, limit_bytes }.into())
+                Err(Error::TooLarge { what: Measure::ReplyInMemory, bytes, limit_bytes }.into())
             }
             _ => Ok(()),
         }
@@ -218,8 +217,7 @@ impl Failure {
 }
 
 impl From<WireError> for Failure {
-    fn from(WireError { code, message }: WireError) -> Self {
-        let refusal = Refusal::of(&message);
+    fn from(WireError { code, message, refusal }: WireError) -> Self {
         let has_redis_word = matches!(
             refusal,
             Some(Refusal::Moved | Refusal::ClusterDown | Refusal::CrossSlot | Refusal::ReadOnly | Refusal::WrongType)
@@ -243,16 +241,25 @@ impl From<WireError> for Failure {
     }
 }
 
+/// The failure of a program comes from the leader, as a part of its encoded reply.
+impl From<Failure> for WireError {
+    fn from(Failure { code, text }: Failure) -> Self {
+        Self::received(code, text)
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        if error == OVERTAKEN {
+        if matches!(error, Error::Overtaken) {
             // After `LOADING`, redis-py and go-redis send the whole pipeline again, and its writes would run twice.
             return Self { code: ErrorCode::NoLeader, text: format!("ERR {error}") };
         }
         let advice = match error {
-            Error::TooLarge { what: "batch", .. } => "; the server's setting maxChangeBytes sets this limit",
-            Error::TooLarge { what: "reply in memory", .. } => "; read it in parts, or raise the server's memory limit",
-            Error::TooLarge { what: "listed keys", limit_bytes: keys, .. } => {
+            Error::TooLarge { what: Measure::Batch, .. } => "; the server's setting maxChangeBytes sets this limit",
+            Error::TooLarge { what: Measure::ReplyInMemory, .. } => {
+                "; read it in parts, or raise the server's memory limit"
+            }
+            Error::TooLarge { what: Measure::ListedKeys, limit_bytes: keys, .. } => {
                 return Self::too_large(format_args!(
                     "in a script or a transaction, KEYS, and SCAN with the engine sled, need a database of at most \
                      {keys} keys; give the library a database of its own"
@@ -271,7 +278,7 @@ mod tests {
 
     #[test]
     fn an_overtaken_request_gets_no_error_after_which_libraries_repeat_a_pipeline() {
-        assert!(Failure::from(OVERTAKEN).text.starts_with("ERR the leader was lost"));
-        assert_eq!(wire_error(&OVERTAKEN).code, ErrorCode::NoLeader);
+        assert!(Failure::from(Error::Overtaken).text.starts_with("ERR the leader was lost"));
+        assert_eq!(wire_error(&Error::Overtaken).code, ErrorCode::NoLeader);
     }
 }

@@ -17,7 +17,7 @@ use std::ops::ControlFlow;
 
 pub(crate) use elements::{collection_line, write_collection};
 
-use crate::engine::KvsEngine;
+use crate::backend::Backend;
 use crate::error::{Error, Result};
 use crate::interface::kind::Kind;
 use crate::interface::scan::{Entry, Scan};
@@ -50,8 +50,8 @@ pub fn line_of(entry: &Entry) -> Vec<u8> {
 /// ```
 ///
 /// # Errors
-/// As [`KvsEngine::scan`], and errors of `out`.
-pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) -> Result<u64> {
+/// As [`scan`](crate::KvsEngine::scan), and errors of `out`.
+pub fn write_lines(engine: &impl Backend, prefix: &[u8], out: &mut dyn Write) -> Result<u64> {
     let failed = |error| Error::io("writing the dump", error);
     let mut buffer = Vec::with_capacity(WRITE_BYTES);
     let scan = Scan { prefix: prefix.to_vec(), ..Scan::default() };
@@ -71,10 +71,10 @@ pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) 
 /// `is_wanted` rejects. If `scan` asks for no values, a collection has its type, but no elements.
 ///
 /// # Errors
-/// As [`KvsEngine::scan`], and errors of `write`.
+/// As [`scan`](crate::KvsEngine::scan), and errors of `write`.
 #[doc(hidden)]
 pub fn for_each_line<E: From<Error>>(
-    engine: &dyn crate::engine::Store,
+    engine: &dyn Backend,
     scan: Scan,
     is_wanted: &dyn Fn(&[u8]) -> bool,
     max_keys: u64,
@@ -119,6 +119,7 @@ fn append_line(line: &mut Vec<u8>, Entry { key, value, expires_at }: &Entry, kin
 mod tests {
     use super::*;
     use crate::MemoryEngine;
+    use crate::engine::KvsEngine as _;
 
     #[test]
     fn lines_have_the_import_format() {

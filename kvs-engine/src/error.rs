@@ -1,12 +1,14 @@
 //! Defines the error type of all engines. The documentation of each variant says what the caller or the administrator
 //! must do. Callers should match the variant, never the message.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustix::io::Errno;
 use rustix::process::geteuid;
+use strum::{Display, EnumString};
 
 /// The result of an engine's methods.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -20,11 +22,10 @@ pub enum Error {
     KeyNotFound,
 
     /// A key, value or batch is larger than the engine accepts. The caller must send less.
-    #[error("{}", too_large(what, *bytes, *limit_bytes))]
+    #[error("{}", too_large(*what, *bytes, *limit_bytes))]
     TooLarge {
-        /// The name of the item that is too large: `key`, `value`, `batch`, `payload`, or a count such as
-        /// `batch operations`.
-        what: &'static str,
+        /// What is too large.
+        what: Measure,
         /// The size that exceeded the limit: a number of bytes, or a count if `what` names something that is counted.
         bytes: usize,
         /// The limit, in the same unit as `bytes`.
@@ -78,8 +79,12 @@ pub enum Error {
     #[error("{reason}")]
     WrongValue {
         /// What is wrong.
-        reason: &'static str,
+        reason: Cow<'static, str>,
     },
+
+    /// The key has another type than the operation needs. The caller must use another key or operation.
+    #[error("WRONGTYPE Operation against a key holding the wrong kind of value")]
+    WrongType,
 
     /// There is no space to append. Reads, removals and compaction continue; writes resume once there is space.
     #[error("no space left for the log: free space on the volume or remove keys")]
@@ -131,6 +136,45 @@ pub enum Error {
     #[error("the connection to the leader broke, so the operation may take effect or not; read the key to find out")]
     OutcomeUnknown,
 
+    /// The leader was lost, and the request has had no effect. The store can't repeat it, because a later request of
+    /// its [lane](crate::lanes) may have run. The caller must decide whether to repeat it.
+    #[error(
+        "the leader was lost before it answered this request, which has changed nothing; later requests of the \
+         connection may have run, so repeat only this one"
+    )]
+    Overtaken,
+
+    /// The key belongs to another shard. The caller must send the request there.
+    #[error("MOVED {slot} {address}")]
+    Moved {
+        /// The slot of the key.
+        slot: u16,
+        /// The `HOST:PORT` of its owner.
+        address: String,
+    },
+
+    /// No shard serves the key at present. The caller must try again later.
+    #[error("CLUSTERDOWN {reason}")]
+    ClusterDown {
+        /// What the shard lacks.
+        reason: Cow<'static, str>,
+    },
+
+    /// Another shard may have released the key's slot, and this one has not accepted it yet. The caller must try again.
+    #[error("CLUSTERDOWN the slot is being handed over; try again")]
+    SlotArriving,
+
+    /// The keys are in several slots. The caller must give them one hash tag.
+    #[error("CROSSSLOT Keys in request don't hash to the same slot")]
+    CrossSlot,
+
+    /// The store was handed over to another one. The caller must connect to that store.
+    #[error("READONLY {reason}")]
+    ReadOnly {
+        /// Names that store.
+        reason: String,
+    },
+
     /// The engine is closing. The caller must connect again later.
     #[error("the store is closing")]
     Closed,
@@ -147,6 +191,53 @@ pub enum Error {
     /// An error of the `sled` engine.
     #[error("sled: {0}")]
     Sled(String),
+}
+
+/// What an [`Error::TooLarge`] has measured. Members send each other these names, so they never change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, EnumString)]
+#[expect(missing_docs, reason = "the name in the message says it")]
+pub enum Measure {
+    #[strum(serialize = "key")]
+    Key,
+    #[strum(serialize = "value")]
+    Value,
+    #[strum(serialize = "batch")]
+    Batch,
+    #[strum(serialize = "batch operations")]
+    BatchOperations,
+    #[strum(serialize = "memory for the batch")]
+    BatchMemory,
+    #[strum(serialize = "result")]
+    Result,
+    #[strum(serialize = "reply in memory")]
+    ReplyInMemory,
+    #[strum(serialize = "listed keys")]
+    ListedKeys,
+    #[strum(serialize = "list of keys")]
+    ListOfKeys,
+    #[strum(serialize = "page")]
+    Page,
+    #[strum(serialize = "page keys")]
+    PageKeys,
+    #[strum(serialize = "key limit")]
+    KeyLimit,
+    #[strum(serialize = "value limit")]
+    ValueLimit,
+    #[strum(serialize = "payload")]
+    Payload,
+    #[strum(serialize = "payload limit")]
+    PayloadLimit,
+    #[strum(serialize = "waiting calls")]
+    WaitingCalls,
+    #[strum(serialize = "log entry")]
+    LogEntry,
+}
+
+impl Measure {
+    /// Whether the size is a number of items instead of bytes.
+    const fn is_counted(self) -> bool {
+        matches!(self, Self::BatchOperations | Self::PageKeys | Self::WaitingCalls)
+    }
 }
 
 /// Errors are equal if their messages are equal.
@@ -173,6 +264,12 @@ impl Error {
     /// Creates a corruption error that applies to a whole file instead of one record.
     pub(crate) fn corrupt(file: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
         Self::Corruption { file: file.into(), offset: 0, sequence: 0, reason: reason.into() }
+    }
+
+    /// An [`Error::WrongValue`] with a fixed text.
+    #[must_use]
+    pub const fn wrong_value(reason: &'static str) -> Self {
+        Self::WrongValue { reason: Cow::Borrowed(reason) }
     }
 
     /// An I/O error, with the operation that failed.
@@ -208,11 +305,8 @@ fn next_step(error: &io::Error) -> String {
     if Errno::from_io_error(error) == Some(Errno::IO) { DISK_FAILS.to_owned() } else { String::new() }
 }
 
-/// The values of `what` in [`Error::TooLarge`] whose size is a number of items instead of bytes.
-const COUNTED: [&str; 3] = ["batch operations", "page keys", "waiting calls"];
-
-fn too_large(what: &str, size: usize, limit: usize) -> String {
-    match COUNTED.contains(&what) {
+fn too_large(what: Measure, size: usize, limit: usize) -> String {
+    match what.is_counted() {
         true => format!("{size} {what} are more than the limit of {limit}"),
         false => format!("{what} of {size} bytes is larger than the limit of {limit} bytes"),
     }

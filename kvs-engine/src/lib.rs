@@ -1,7 +1,8 @@
 //! Provides the storage engines of Aryavarth KVS, which all implement one trait. This crate has no network code, no
 //! async runtime and no metrics library.
 //!
-//! * [`KvsEngine`] is the trait: an asynchronous `submit` with a completion, and blocking methods based on it.
+//! * [`KvsEngine`] is the trait: `set`, `get` and `remove`, and an asynchronous `submit` with a completion.
+//! * [`Backend`] adds what only the server calls.
 //! * [`KvStore`] is the engine of this project: a JSON log with checksums, an index in memory, values on disk.
 //! * [`SledEngine`] wraps the `sled` crate in the same trait.
 //! * [`log::FramedLog`] is the log of `KvStore` as a separate component: appends, reads from a sequence, truncation,
@@ -14,12 +15,11 @@
 //! | to … | call |
 //! |---|---|
 //! | open a directory | [`KvStore::open`]; with sizes and a sync policy of your own, [`KvStore::open_with`] |
-//! | write and read one key | [`set`](KvsEngine::set), [`get`](KvsEngine::get), [`remove`](KvsEngine::remove), [`take`](KvsEngine::take), [`set_if`](KvsEngine::set_if) |
-//! | change several keys together | [`write_batch`](KvsEngine::write_batch); with conditions, [`Operation::Transaction`] |
-//! | count, append, expire | [`Operation::Update`] |
-//! | find keys by prefix | [`entries`](KvsEngine::entries); page by page, [`scan`](KvsEngine::scan) |
+//! | write and read one key | [`set`](KvsEngine::set), [`get`](KvsEngine::get), [`remove`](KvsEngine::remove) |
+//! | change several keys together | [`execute`](KvsEngine::execute) with [`Operation::Batch`]; with conditions, [`Operation::Transaction`] |
+//! | count, append, expire | [`execute`](KvsEngine::execute) with [`Operation::Update`] |
+//! | find keys by prefix | [`scan`](KvsEngine::scan) |
 //! | write without waiting | [`submit`](KvsEngine::submit) |
-//! | read many keys without copies | [`show_values`](KvsEngine::show_values) |
 //! | monitor it | [`stats`](KvsEngine::stats), [`Options::observer`] |
 //! | back it up while it serves requests | [`KvStore::backup`]; to restore it, [`backup::restore`] |
 //! | check every byte | [`KvStore::verify`]; for a closed directory, [`verify::verify`] |
@@ -34,7 +34,7 @@
 //! |---|---|
 //! | `dump`, `repair` | tools that read a whole store |
 //! | `kvs`, `sled`, `memory.rs` | the engines |
-//! | `engine`, `log` | the trait of the engines; the write-ahead log |
+//! | `engine.rs`, `backend.rs`, `log` | the traits of the engines; the write-ahead log |
 //! | `options.rs` | the options of a store |
 //! | `collection` | hashes, sets, lists, sorted sets and streams |
 //! | `execution` | drafts with their trees and strings, programs, rounds and the feed |
@@ -43,15 +43,17 @@
 //! | `storage` | files and directories |
 //! | `system` | locks, threads, clocks, and hints to the CPU and the kernel |
 
-#[doc(hidden)]
+mod backend;
 pub mod collection;
 pub mod dump;
-// `Store` has its own module, because `use kvs_engine::*` would otherwise make each call of an engine ambiguous.
-#[doc(hidden)]
-pub mod dynamic {
-    pub use crate::engine::Store;
-}
 mod engine;
+// The unit tests can't use these calls from kvs-testing, whose engine is another build of this crate.
+#[cfg(test)]
+#[path = "../../tests/support/src/engine_calls.rs"]
+#[allow(unreachable_pub, dead_code, reason = "the file belongs to kvs-testing")]
+mod engine_calls;
+#[cfg(test)]
+extern crate self as kvs_engine;
 mod error;
 mod execution;
 mod interface;
@@ -70,8 +72,9 @@ mod testing {
     pub mod fuzzing;
 }
 
-pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
-pub use error::{Error, Result};
+pub use backend::{Backend, DiskRead, KeyIterator, PlainSet};
+pub use engine::KvsEngine;
+pub use error::{Error, Measure, Result};
 #[doc(hidden)]
 pub use execution::cache;
 #[doc(hidden)]
@@ -102,7 +105,7 @@ pub use interface::completion::{Complete, Completion};
 #[doc(hidden)]
 pub use interface::database;
 #[doc(hidden)]
-pub use interface::kind::{Kind, WRONG_TYPE};
+pub use interface::kind::Kind;
 #[doc(hidden)]
 pub use interface::lanes;
 pub use interface::limits;
@@ -127,7 +130,7 @@ pub use sled::SledEngine;
 pub use system::clock::Clock;
 #[doc(hidden)]
 pub use system::deadline;
-pub use system::log_throttle::{LogThrottle, LogThrottle as Repeated};
+pub use system::log_throttle::LogThrottle;
 #[doc(hidden)]
 pub use system::progress::Progress;
 #[doc(hidden)]

@@ -1,8 +1,11 @@
 //! `MemoryEngine` keeps everything in memory and nothing on disk. Tests compare the other engines with it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::path::PathBuf;
 
+use crate::backend::{Backend, KeyIterator, PlainSet};
 use crate::collection::Trim;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
@@ -11,13 +14,16 @@ use crate::execution::draft::{Draft, Held, Listed, version_of};
 use crate::execution::feed::Feed;
 use crate::execution::listings::{ExistsUntil, Listing};
 use crate::execution::program::{Program, run_within_limits};
+use crate::execution::round::Work;
+use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
 use crate::interface::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
 use crate::interface::kind::Kind;
-use crate::interface::limits::Limits;
+use crate::interface::limits::{Limits, MAX_PAGE_KEYS};
 use crate::interface::operation::{Operation, Outcome};
 use crate::interface::scan::{Page, PageBuilder, Scan, TypedPage};
 use crate::interface::stats::Stats;
+use crate::storage::Storage;
 use crate::system::clock::Clock;
 use crate::system::sync::{Arc, Lock as _, Mutex, MutexGuard, StdArc};
 
@@ -127,8 +133,6 @@ impl MemoryEngine {
 }
 
 impl KvsEngine for MemoryEngine {
-    const NAME: &'static str = "memory";
-
     fn submit(&self, operation: Operation, completion: Completion) {
         match self.limits.check_operation(&operation) {
             Ok(()) => self.run_round(|draft| draft.apply(operation), completion),
@@ -136,8 +140,49 @@ impl KvsEngine for MemoryEngine {
         }
     }
 
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        self.run_round(|draft| run_within_limits(&*program, draft), completion);
+    fn scan(&self, scan: &Scan) -> Result<Page> {
+        Ok(self.typed_page(scan)?.into_page(scan))
+    }
+
+    fn stats(&self) -> Stats {
+        let state = self.state();
+        let live_bytes = state.entries.iter().map(|(key, held)| key.len() + held.value.len()).sum::<usize>() as u64;
+        Stats { keys: state.visible(Bound::Unbounded).count() as u64, live_bytes, ..Stats::default() }
+    }
+
+    fn flush(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn close(&self) -> Result<()> {
+        self.map.locked().closed = true;
+        Ok(())
+    }
+}
+
+impl Backend for MemoryEngine {
+    fn enqueue(&self, work: Work, completion: Completion) {
+        match work {
+            Work::Operation(operation) => self.submit(operation, completion),
+            Work::Program(program) => self.run_round(|draft| run_within_limits(&*program, draft), completion),
+        }
+    }
+
+    fn enqueue_sets(&self, _sets: &[PlainSet<'_>], _completion_for: &mut dyn FnMut(usize) -> Completion) {}
+
+    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
+        self.enqueue(work, completion);
+        false
+    }
+
+    fn run_queued(&self) -> bool {
+        false
+    }
+
+    fn kick(&self) {}
+
+    fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
+        confirmed(true);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
@@ -155,16 +200,16 @@ impl KvsEngine for MemoryEngine {
         }
     }
 
-    fn version(&self, key: &[u8]) -> Result<u64> {
-        Ok(version_of(self.state().entries.get(key)))
+    fn read_confirmed(&self, _keys: &[Cow<'_, [u8]>], _read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
+        false
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
         self.state().entries.get(key).map_or(0, |held| held.value.len())
     }
 
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        Ok(self.typed_page(scan)?.into_page(scan))
+    fn version(&self, key: &[u8]) -> Result<u64> {
+        Ok(version_of(self.state().entries.get(key)))
     }
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
@@ -175,18 +220,9 @@ impl KvsEngine for MemoryEngine {
         self.feed.listings.list(listing, &self.clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))
     }
 
-    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
-        let state = self.open_state()?;
-        let keys = state.entries.range(TRASH.to_vec()..).map(|(key, _)| key);
-        Ok(keys.take_while(|key| key.starts_with(TRASH)).take(max).cloned().collect())
-    }
-
-    fn feed(&self) -> Option<StdArc<Feed>> {
-        Some(StdArc::clone(&self.feed))
-    }
-
-    fn count(&self) -> Result<u64> {
-        Ok(self.open_state()?.visible(Bound::Unbounded).count() as u64)
+    fn count(&self, database: Option<u8>) -> Result<u64> {
+        let is_counted = |key: &[u8]| database.is_none_or(|database| split(key).0 == database);
+        Ok(self.open_state()?.visible(Bound::Unbounded).filter(|(key, _)| is_counted(key)).count() as u64)
     }
 
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
@@ -201,22 +237,55 @@ impl KvsEngine for MemoryEngine {
         Some(samples.into_iter().map(stats).collect())
     }
 
-    fn stats(&self) -> Stats {
-        let state = self.state();
-        let live_bytes = state.entries.iter().map(|(key, held)| key.len() + held.value.len()).sum::<usize>() as u64;
-        Stats { keys: state.visible(Bound::Unbounded).count() as u64, live_bytes, ..Stats::default() }
+    fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        let stats = self.database_stats().into_iter().flatten().find(|stats| stats.database == database);
+        Ok(stats.map_or(0, |stats| stats.hashes_with_times))
     }
 
-    fn flush(&self) -> Result<()> {
-        Ok(())
-    }
-
-    fn close(&self) -> Result<()> {
-        self.map.locked().closed = true;
-        Ok(())
+    fn feed(&self) -> Option<StdArc<Feed>> {
+        Some(StdArc::clone(&self.feed))
     }
 
     fn fatal(&self) -> Option<Error> {
         None
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    fn awaits_eviction(&self, _keys: &mut KeyIterator<'_>) -> bool {
+        false
+    }
+
+    fn is_eviction_blocked(&self) -> bool {
+        false
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        let state = self.open_state()?;
+        let keys = state.entries.range(TRASH.to_vec()..).map(|(key, _)| key);
+        Ok(keys.take_while(|key| key.starts_with(TRASH)).take(max).cloned().collect())
+    }
+
+    fn trash_records(&self) -> Result<u64> {
+        self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
+    }
+
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+
+    fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        Err(Error::wrong_value("only the kvs engine compacts on request; export the keys into a new store"))
+    }
+
+    fn backup_into(&self, _target: &dyn Storage, _also: &[&str]) -> Result<Backup> {
+        let instead = "scan it, and import the entries into a store of the kvs engine";
+        Err(Error::NotSupported { engine: "memory", what: "backup", instead })
+    }
+
+    fn missing_files(&self) -> Result<Vec<PathBuf>> {
+        Ok(Vec::new())
     }
 }

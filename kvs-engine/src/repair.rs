@@ -46,6 +46,7 @@ use serde::Serialize;
 #[doc(hidden)]
 pub use tail::Tail;
 
+use crate::backend::Backend as _;
 use crate::dump;
 use crate::engine::KvsEngine as _;
 #[cfg(doc)]

@@ -32,25 +32,30 @@ mod files;
 mod open;
 mod pending;
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::thread::{self, JoinHandle};
 
+use crate::backend::{Backend, KeyIterator, PlainSet};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
+use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
 use crate::execution::listings::Listing;
-use crate::execution::program::Program;
+use crate::execution::round::Work;
+use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
+use crate::interface::database::DatabaseStats;
 use crate::interface::kind::Kind;
-use crate::interface::limits::Limits;
+use crate::interface::limits::{Limits, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::interface::operation::{Operation, Outcome};
 use crate::interface::scan::{Page, Scan, TypedPage};
 use crate::interface::stats::Stats;
 use crate::options::Options;
 use crate::storage::directory::{existing_or_new, lock_to_write};
-use crate::storage::{RealStorage, Storage as _, length_by_name};
+use crate::storage::{RealStorage, Storage, length_by_name};
 use crate::system::sync::Lock as _;
 
 use commit::{Committer, Queue, Queued};
@@ -146,8 +151,6 @@ fn spawn(name: &str, job: impl FnOnce() + Send + 'static) -> Result<JoinHandle<(
 }
 
 impl KvsEngine for SledEngine {
-    const NAME: &'static str = "sled";
-
     fn submit(&self, operation: Operation, completion: Completion) {
         match self.inner.limits.check_operation(&operation) {
             Ok(()) => self.inner.respond(completion, |database, completion| database.apply(operation, completion)),
@@ -155,8 +158,55 @@ impl KvsEngine for SledEngine {
         }
     }
 
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        self.inner.respond(completion, |database, completion| database.run(&*program, completion));
+    fn scan(&self, scan: &Scan) -> Result<Page> {
+        Ok(self.inner.scan(scan, false)?.into_page(scan))
+    }
+
+    fn stats(&self) -> Stats {
+        let inner = &*self.inner;
+        Stats {
+            is_partial: true,
+            disk_bytes: inner.database().as_ref().and_then(|database| database.db.size_on_disk().ok()).unwrap_or(0),
+            appended_bytes: inner.queue.appended_bytes.load(Ordering::Relaxed),
+            syncs: inner.queue.syncs.load(Ordering::Relaxed),
+            ..Stats::default()
+        }
+    }
+
+    fn flush(&self) -> Result<()> {
+        self.inner.while_open(|_| Ok(self.inner.queue.push_marker(&Queued::Flush)))?.wait().map(drop)
+    }
+
+    fn close(&self) -> Result<()> {
+        self.inner.close()
+    }
+}
+
+impl Backend for SledEngine {
+    fn enqueue(&self, work: Work, completion: Completion) {
+        match work {
+            Work::Operation(operation) => self.submit(operation, completion),
+            Work::Program(program) => {
+                self.inner.respond(completion, |database, completion| database.run(&*program, completion));
+            }
+        }
+    }
+
+    fn enqueue_sets(&self, _sets: &[PlainSet<'_>], _completion_for: &mut dyn FnMut(usize) -> Completion) {}
+
+    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
+        self.enqueue(work, completion);
+        false
+    }
+
+    fn run_queued(&self) -> bool {
+        false
+    }
+
+    fn kick(&self) {}
+
+    fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
+        confirmed(true);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
@@ -169,9 +219,8 @@ impl KvsEngine for SledEngine {
         }
     }
 
-    fn version(&self, key: &[u8]) -> Result<u64> {
-        self.inner.limits.check_key(key)?;
-        self.inner.while_open(|database| database.trimmed_version(key))
+    fn read_confirmed(&self, _keys: &[Cow<'_, [u8]>], _read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
+        false
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
@@ -179,8 +228,9 @@ impl KvsEngine for SledEngine {
         value.ok().flatten().map_or(0, |value| value.len())
     }
 
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        Ok(self.inner.scan(scan, false)?.into_page(scan))
+    fn version(&self, key: &[u8]) -> Result<u64> {
+        self.inner.limits.check_key(key)?;
+        self.inner.while_open(|database| database.trimmed_version(key))
     }
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
@@ -195,8 +245,20 @@ impl KvsEngine for SledEngine {
         self.inner.scan(&Scan { max_keys: 1, values: false, ..Scan::default() }, false).map(|_| keys)
     }
 
-    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
-        self.inner.while_open(|database| database.trash(max))
+    /// Scans the keys, because this engine keeps no count.
+    fn count(&self, database: Option<u8>) -> Result<u64> {
+        let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
+        let mut keys = 0;
+        loop {
+            let (Page { entries, next }, _kinds) = self.scan_kinds(database, &scan)?;
+            keys += entries.len() as u64;
+            let Some(next) = next else { return Ok(keys) };
+            scan.after = Some(next);
+        }
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        None
     }
 
     fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
@@ -207,15 +269,41 @@ impl KvsEngine for SledEngine {
         self.inner.database().as_ref().map(|database| Arc::clone(&database.feed))
     }
 
-    fn stats(&self) -> Stats {
-        let inner = &*self.inner;
-        Stats {
-            is_partial: true,
-            disk_bytes: inner.database().as_ref().and_then(|database| database.db.size_on_disk().ok()).unwrap_or(0),
-            appended_bytes: inner.queue.appended_bytes.load(Ordering::Relaxed),
-            syncs: inner.queue.syncs.load(Ordering::Relaxed),
-            ..Stats::default()
-        }
+    fn fatal(&self) -> Option<Error> {
+        self.inner.queue.check().err()
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    fn awaits_eviction(&self, _keys: &mut KeyIterator<'_>) -> bool {
+        false
+    }
+
+    fn is_eviction_blocked(&self) -> bool {
+        false
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        self.inner.while_open(|database| database.trash(max))
+    }
+
+    fn trash_records(&self) -> Result<u64> {
+        self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
+    }
+
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+
+    fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        Err(Error::wrong_value("only the kvs engine compacts on request; export the keys into a new store"))
+    }
+
+    fn backup_into(&self, _target: &dyn Storage, _also: &[&str]) -> Result<Backup> {
+        let instead = "scan it, and import the entries into a store of the kvs engine";
+        Err(Error::NotSupported { engine: "sled", what: "backup", instead })
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
@@ -226,18 +314,6 @@ impl KvsEngine for SledEngine {
         let missing = inner.named_files.iter().filter(is_missing).map(|(name, _)| inner.storage.path(name));
         // While the store is open, no other process can open the directory.
         inner.while_open(|_| Ok(missing.collect()))
-    }
-
-    fn flush(&self) -> Result<()> {
-        self.inner.while_open(|_| Ok(self.inner.queue.push_marker(&Queued::Flush)))?.wait().map(drop)
-    }
-
-    fn close(&self) -> Result<()> {
-        self.inner.close()
-    }
-
-    fn fatal(&self) -> Option<Error> {
-        self.inner.queue.check().err()
     }
 }
 

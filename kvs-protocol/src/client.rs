@@ -11,10 +11,9 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use crate::error_code::ErrorCode;
 use crate::frame::{FrameBuffer, FrameTooLarge};
 use crate::limits::HIGHEST_MAX_FRAME_BYTES;
-use crate::request::maintenance::Maintenance;
-use crate::request::{Change, Request, Token, Verb};
+use crate::request::{Change, Request, Token, Verb, write_request};
 use crate::response::{Answer, Response, WireError};
-use crate::watch::{Watch, WatchLine};
+use crate::watch::WatchLine;
 
 /// Size of a pipeline's write buffer, in bytes. One system call then sends many small requests.
 const WRITE_BUFFER_BYTES: usize = 64 * 1024;
@@ -78,7 +77,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
         self.database = database;
     }
 
-    /// Chooses the shard that later requests about all keys name.
+    /// Chooses the shard of later requests about all keys that name none.
     #[doc(hidden)]
     pub const fn select_shard(&mut self, shard: Option<u32>) {
         self.shard = shard;
@@ -89,47 +88,28 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// # Errors
     /// Returns the I/O error of the connection.
     pub async fn send(&mut self, request: &Request) -> io::Result<()> {
-        request.encode_in_database(self.database, self.buffer.get_mut());
-        if request.verb.covers_shard() {
-            self.name_shard();
-        }
+        let Request { verb, id, database, shard } = request;
+        let selected_database = Some(self.database).filter(|database| *database != 0 && verb.needs_database());
+        let selected_shard = self.shard.filter(|_| verb.covers_shard());
+        write_request(
+            self.buffer.get_mut(),
+            verb,
+            id.as_ref(),
+            database.or(selected_database),
+            shard.or(selected_shard),
+        );
         if self.buffer.get_ref().len() >= WRITE_BUFFER_BYTES {
             self.write_buffer().await?;
         }
         Ok(())
     }
 
-    /// Sends a watch at once. The connection takes no further requests.
+    /// Sends a request at once, after the buffered ones.
     ///
     /// # Errors
     /// Returns the I/O error of the connection.
-    pub async fn send_watch(&mut self, watch: &Watch) -> io::Result<()> {
-        watch.encode(self.buffer.get_mut());
-        self.name_shard();
-        self.flush().await
-    }
-
-    /// Sends a request about a whole group at once.
-    ///
-    /// # Errors
-    /// Returns the I/O error of the connection.
-    #[doc(hidden)]
-    pub async fn send_maintenance(&mut self, request: &Maintenance) -> io::Result<()> {
-        self.send_object(request.to_json()).await
-    }
-
-    /// Sends the request `compact` at once.
-    ///
-    /// # Errors
-    /// Returns the I/O error of the connection.
-    #[doc(hidden)]
-    pub async fn send_compact(&mut self, request: &crate::compact::CompactRequest) -> io::Result<()> {
-        self.send_object(serde_json::json!({"compact": request}).to_string().into_bytes()).await
-    }
-
-    async fn send_object(&mut self, json: Vec<u8>) -> io::Result<()> {
-        self.buffer.get_mut().extend(json.into_iter().chain(*b"\n"));
-        self.name_shard();
+    pub async fn send_now(&mut self, request: &Request) -> io::Result<()> {
+        self.send(request).await?;
         self.flush().await
     }
 
@@ -152,22 +132,12 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
         request: &Request,
         receiver: &mut ResponseReceiver<impl AsyncRead + Unpin>,
     ) -> Result<Response, ClientError> {
-        let sent = match self.send(request).await {
-            Ok(()) => self.flush().await,
-            failed => failed,
-        };
+        let sent = self.send_now(request).await;
         match (receiver.receive().await, sent) {
             // The write error has more information than "connection closed".
             (Err(ClientError::ConnectionClosed), Err(error)) => Err(error.into()),
             (received, _) => received,
         }
-    }
-
-    /// Adds the field `shard` to the last request in the buffer, if a shard is selected.
-    fn name_shard(&mut self) {
-        let (Some(shard), line) = (self.shard, self.buffer.get_mut()) else { return };
-        line.truncate(line.len() - "}\n".len());
-        line.extend_from_slice(format!(",\"shard\":{shard}}}\n").as_bytes());
     }
 
     async fn write_buffer(&mut self) -> io::Result<()> {
@@ -236,8 +206,7 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
         Self { sender: RequestSender::new(writer), receiver: ResponseReceiver::new(reader), is_idle: true }
     }
 
-    /// Chooses the database of later requests; a new client uses database 0. This call sends nothing. A server that
-    /// does not have the database refuses each request for it with [`ErrorCode::InvalidRequest`].
+    /// Chooses the database of later requests that name none; a new client uses database 0. This call sends nothing.
     pub const fn select(&mut self, database: u8) {
         self.sender.select(database);
     }

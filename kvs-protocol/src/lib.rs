@@ -27,6 +27,7 @@ pub mod certificate;
 #[doc(hidden)]
 pub mod channels;
 mod client;
+pub mod compact;
 pub mod config;
 #[cfg(feature = "tls")]
 mod connect;
@@ -74,10 +75,6 @@ pub use connect::{ClientTls, ConnectOptions, Stream, TlsError};
 pub use error_code::ErrorCode;
 pub use frame::{FrameBuffer, FrameTooLarge, INITIAL_BUFFER_BYTES};
 pub use id::RequestId;
-pub use request::{
-    Action, BatchInput, Change, Condition, Expected, Expiry, ExpiryCondition, Request, Token, Update, Verb, VerbName,
-};
-#[doc(hidden)]
-pub use request::{compact, maintenance};
+pub use request::{Action, BatchInput, Change, Condition, Expected, Expiry, Request, Token, Update, Verb, VerbName};
 pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, Page, Response, TimeLeft, WireError};
 pub use text::{without_byte_order_mark, write_field as write_bytes_field};

@@ -1,13 +1,11 @@
-//! Defines `Refusal`, which tells apart the errors that share a code. The released error types can't get further
-//! variants, so the *opening* of a message carries its kind: between crates, between members, and to clients.
+//! Defines `Refusal`, which tells apart the errors that share a code. Inside of a program, it is a field of
+//! [`WireError`](crate::WireError). On a socket, the *opening* of the message carries it.
 //!
 //! Invariant: an opening never changes, because programs of other versions read it.
 
-use std::fmt::Display;
-
 use strum::VariantArray;
 
-/// A kind of error that only its message shows.
+/// A kind of error that has no code of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub enum Refusal {
     /// The key belongs to another shard. [`Moved`](crate::shards::Moved) has the rest of the message.
@@ -39,7 +37,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The kind of a message; `None` for any other error.
+    /// The kind of a message that has arrived from another program; `None` for any other error.
     #[must_use]
     pub fn of(message: &str) -> Option<Self> {
         Self::VARIANTS.iter().copied().find(|refusal| refusal.detail(message).is_some())
@@ -55,12 +53,6 @@ impl Refusal {
     #[must_use]
     pub fn is_quoted_in(self, text: &str) -> bool {
         text.contains(self.opening())
-    }
-
-    /// A message of this kind.
-    #[must_use]
-    pub fn message(self, detail: impl Display) -> String {
-        format!("{}{detail}", self.opening())
     }
 
     /// The first words of each message of this kind. For a kind without details, they are the whole message.
@@ -87,26 +79,8 @@ impl Refusal {
     }
 }
 
-/// The messages of [`Refusal::ClusterDown`]. They are constants, because an error of the engine holds a static text.
-pub mod cluster_down {
-    /// The shard is new.
-    pub const NO_RECORD: &str = "CLUSTERDOWN this shard has no slots until shard 0 has reached all shards";
-    /// The shard's record may be outdated.
-    pub const UNCONFIRMED: &str =
-        "CLUSTERDOWN this shard was restored or recovered, and serves nothing until shard 0 has reached all shards";
-    /// The server has the wrong data directory.
-    pub const OTHER_NUMBER: &str = "CLUSTERDOWN the data of this server belongs to another shard than shards.number";
-    /// The shard can't describe the others.
-    pub const NO_MAP: &str = "CLUSTERDOWN this shard has no map of the slots; ask another shard";
-    /// The map has no other shard for the slot.
-    pub const NO_OWNER: &str = "CLUSTERDOWN Hash slot not served";
-    /// The source may have released the slot, and this shard has not accepted it yet.
-    pub const ARRIVING: &str = "CLUSTERDOWN the slot is being handed over; try again";
-}
-
 #[cfg(test)]
 mod tests {
-    use super::cluster_down::{ARRIVING, NO_MAP, NO_OWNER, NO_RECORD, OTHER_NUMBER, UNCONFIRMED};
     use super::*;
 
     /// A released message of each kind, in the order of the variants. Never change one.
@@ -131,9 +105,6 @@ mod tests {
     fn each_released_message_keeps_its_meaning() {
         for (message, refusal) in RELEASED.into_iter().zip(Refusal::VARIANTS) {
             assert_eq!(Refusal::of(message), Some(*refusal), "{message}");
-        }
-        for message in [NO_RECORD, UNCONFIRMED, OTHER_NUMBER, NO_MAP, NO_OWNER, ARRIVING] {
-            assert_eq!(Refusal::of(message), Some(Refusal::ClusterDown), "{message}");
         }
         assert_eq!(Refusal::of("value is not a valid float"), None);
     }

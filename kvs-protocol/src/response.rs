@@ -45,16 +45,13 @@ pub enum Answer {
     Null,
     /// For `get` and `take`: the value. For a `set` with `old`: the old value. For `ping`: `pong`.
     Bytes(Vec<u8>),
-    /// For `exists`: whether the key exists. For a `set` with a condition: whether the value was stored.
+    /// For `exists`: whether the key exists. For a `set` or a `batch` with a condition: whether it was applied.
     Bool(bool),
     /// For `count`, `length` and `add`. A client also decodes the result of `ttl` as a number.
     Number(i64),
     /// For `ttl`: the remaining time; `None` if the key never expires. A client receives the milliseconds as a number,
     /// or null.
     Expiry(Option<TimeLeft>),
-    /// For a transaction: the result of each request in it. The JSON protocol sends only `true`, which means that all
-    /// conditions of the batch were met.
-    All(Vec<Result<Answer, WireError>>),
     /// For `scan`.
     Page(Page),
     /// For `info`.
@@ -73,19 +70,45 @@ pub struct TimeLeft {
 }
 
 /// Why a request failed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, thiserror::Error)]
+#[serde(from = "ReceivedError")]
 #[error("{message}")]
 pub struct WireError {
     /// The machine-readable error code.
     pub code: ErrorCode,
     /// The message for users: the cause and, if it is not obvious, the solution.
     pub message: String,
+    /// The kind of the error, where the code does not tell it.
+    pub refusal: Option<Refusal>,
 }
 
 impl WireError {
     /// Creates an error from a code and a message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), refusal: None }
+    }
+
+    /// An error whose message is the opening of `refusal`, followed by `detail`.
+    pub fn refused(code: ErrorCode, refusal: Refusal, detail: impl fmt::Display) -> Self {
+        Self { code, message: format!("{}{detail}", refusal.opening()), refusal: Some(refusal) }
+    }
+
+    /// An error that may have been written by another program, so that only its message tells its kind.
+    #[must_use]
+    pub fn received(code: ErrorCode, message: String) -> Self {
+        Self { code, refusal: Refusal::of(&message), message }
+    }
+}
+
+#[derive(Deserialize)]
+struct ReceivedError {
+    code: ErrorCode,
+    message: String,
+}
+
+impl From<ReceivedError> for WireError {
+    fn from(ReceivedError { code, message }: ReceivedError) -> Self {
+        Self::received(code, message)
     }
 }
 
@@ -115,7 +138,7 @@ impl Response {
     pub fn encode(&self, out: &mut Vec<u8>) {
         match &self.body {
             Ok(Answer::Null | Answer::Expiry(None)) => write_value(out, None),
-            Ok(Answer::Bool(true) | Answer::All(_)) => out.extend_from_slice(b"{\"ok\":true"),
+            Ok(Answer::Bool(true)) => out.extend_from_slice(b"{\"ok\":true"),
             Ok(Answer::Bool(false)) => out.extend_from_slice(b"{\"ok\":false"),
             Ok(Answer::Bytes(bytes)) => write_value(out, Some(bytes)),
             Ok(Answer::Number(number)) => write_serialized(out, "ok", number),
@@ -145,8 +168,8 @@ struct SentError<'a> {
 }
 
 impl<'a> SentError<'a> {
-    fn of(WireError { code, message }: &'a WireError) -> Self {
-        let code = match (code, Refusal::of(message)) {
+    fn of(WireError { code, message, refusal }: &'a WireError) -> Self {
+        let code = match (code, refusal) {
             (ErrorCode::WrongValue, Some(Refusal::Moved)) => "moved",
             (ErrorCode::WrongValue, Some(Refusal::ClusterDown)) => ErrorCode::NoLeader.as_str(),
             _ => code.as_str(),

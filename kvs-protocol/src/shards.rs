@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use map::{Map, Move, Shard};
-pub use moved::Moved;
+pub use moved::{Moved, NO_OWNER};
 pub use slot::{SLOTS, slot_of};
 pub use slots::Slots;
 

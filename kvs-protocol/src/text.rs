@@ -96,7 +96,7 @@ pub(crate) fn write_string(out: &mut Vec<u8>, text: &str) {
     serde_json::to_writer(out, text).expect("writing a string into memory can't fail");
 }
 
-/// Appends `,"db":..`. Database 0 is left out, because servers and importers without databases refuse the field.
+/// Appends `,"db":..`. Database 0 is left out.
 pub(crate) fn write_database(out: &mut Vec<u8>, database: u8) {
     if database != 0 {
         out.extend_from_slice(format!(",\"db\":{database}").as_bytes());

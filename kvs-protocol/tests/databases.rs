@@ -6,12 +6,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 #[test]
 fn a_request_names_its_database() {
-    for (line, expected) in
-        [(r#"{"get":{"key":"k"}}"#, 0), (r#"{"get":{"key":"k"},"db":0}"#, 0), (r#"{"db":15,"get":{"key":"k"}}"#, 15)]
-    {
-        let request = Verb::Get { key: b"k".to_vec() }.into();
-        assert_eq!(Request::decode_in_database(line.as_bytes()), Ok((request, expected)), "{line}");
-        assert_eq!(Request::decode(line.as_bytes()).is_ok(), expected == 0, "{line}");
+    let lines = [r#"{"get":{"key":"k"}}"#, r#"{"get":{"key":"k"},"db":0}"#, r#"{"db":15,"get":{"key":"k"}}"#];
+    for (line, database) in lines.into_iter().zip([None, Some(0), Some(15)]) {
+        let request = Request { database, ..Verb::Get { key: b"k".to_vec() }.into() };
+        assert_eq!(Request::decode(line.as_bytes()), Ok(request), "{line}");
     }
 }
 
@@ -20,12 +18,12 @@ fn an_invalid_database_is_refused_with_the_id() {
     let values = ["16", "256", "-1", "1.5", "null", r#""1""#, r#"1,"db":1"#];
     let lines = values.map(|value| format!(r#"{{"count":{{}},"db":{value},"id":7}}"#));
     for line in lines.iter().map(String::as_str).chain([r#"{"batch":[{"rm":{"key":"k"},"db":1}],"id":7}"#]) {
-        let response = Request::decode_in_database(line.as_bytes()).unwrap_err();
+        let response = Request::decode(line.as_bytes()).unwrap_err();
         let error = response.body.unwrap_err();
         assert_eq!((error.code, response.id), (ErrorCode::InvalidRequest, Some(RequestId::Number(7))), "{line}");
         assert!(error.message.contains("`db`"), "{error}");
     }
-    assert!(Request::decode_in_database(br#"{"set":{"key":"k","value":"v","db":1}}"#).is_err());
+    assert!(Request::decode(br#"{"set":{"key":"k","value":"v","db":1}}"#).is_err());
     assert!(Change::decode(br#"{"rm":{"key":"k"},"db":1}"#).is_err());
 }
 
@@ -34,10 +32,9 @@ fn an_entry_names_its_database_unless_it_is_0() {
     let entry = Entry { key: b"k".to_vec(), value: Some(b"v".to_vec()), expires_at_ms: Some(5) };
     for (database, field) in [(None, ""), (Some(3), r#","db":3"#)] {
         let mut line = Vec::new();
-        entry.encode_in_database(database.unwrap_or(0), &mut line);
+        entry.encode(database.unwrap_or(0), &mut line);
         assert_eq!(line, format!(r#"{{"key":"k","value":"v","expiresAtMs":5{field}}}"#).into_bytes());
-        assert_eq!(Entry::decode_in_database(&line), Ok((entry.clone(), database)));
-        assert_eq!(Entry::decode(&line).is_ok(), database.is_none());
+        assert_eq!(Entry::decode(&line), Ok((entry.clone(), database)));
     }
 }
 

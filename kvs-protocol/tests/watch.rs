@@ -2,17 +2,17 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use kvs_protocol::watch::{Watch, WatchLine};
-use kvs_protocol::{ErrorCode, RequestId};
+use kvs_protocol::{ErrorCode, Request, RequestId, Verb};
 
 #[test]
 fn a_watch_is_decoded_as_it_was_encoded() {
-    let full = Watch { prefix: vec![0xff], after: Some("a-1".into()), database: 3, id: Some(RequestId::Number(7)) };
+    let verb = Verb::Watch(Box::new(Watch { prefix: vec![0xff], after: Some("a-1".into()) }));
+    let full = Request { verb, id: Some(RequestId::Number(7)), database: Some(3), shard: None };
     let mut line = Vec::new();
     full.encode(&mut line);
     assert_eq!(line, b"{\"watch\":{\"prefix64\":\"/w==\",\"after\":\"a-1\"},\"db\":3,\"id\":7}\n");
-    assert_eq!(Watch::decode(&line), Some(Ok(full)));
-    assert_eq!(Watch::decode(br#"{"id":null,"watch":{"after":null}}"#), Some(Ok(Watch::default())));
-    assert_eq!(Watch::decode(br#"{"observe":{"watch":{}}}"#), None);
+    assert_eq!(Request::decode(&line), Ok(full));
+    assert_eq!(Request::decode(br#"{"id":null,"watch":{"after":null}}"#), Ok(Verb::Watch(Box::default()).into()));
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn an_invalid_watch_is_refused_with_its_id() {
         r#""watch":{},"watch":{}"#,
         r#""other":1,"watch":{}"#,
     ] {
-        let response = Watch::decode(format!("{{{fields},\"id\":7}}").as_bytes()).unwrap().unwrap_err();
+        let response = Request::decode(format!("{{{fields},\"id\":7}}").as_bytes()).unwrap_err();
         let expected = (ErrorCode::InvalidRequest, Some(RequestId::Number(7)));
         assert_eq!((response.body.unwrap_err().code, response.id), expected, "{fields}");
     }

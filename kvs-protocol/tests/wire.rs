@@ -3,8 +3,8 @@
 
 use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::{
-    Action, Answer, BackupEnd, BackupPart, Change, Condition, Entry, ErrorCode, Expected, Expiry, ExpiryCondition,
-    Info, Page, Request, RequestId, Response, Token, Update, Verb, VerbName, WireError,
+    Action, Answer, BackupEnd, BackupPart, Change, Condition, Entry, ErrorCode, Expected, Expiry, Info, Page, Request,
+    RequestId, Response, Token, Update, Verb, VerbName, WireError,
 };
 
 fn decode(line: &str) -> Result<Request, Response> {
@@ -40,12 +40,12 @@ fn set_until(condition: Expected, expiry: Expiry) -> Update {
 }
 
 fn expire(expiry: Expiry) -> Update {
-    update(Expected::Anything, Action::Expire { expiry, condition: ExpiryCondition::Always })
+    update(Expected::Anything, Action::Expire { expiry })
 }
 
 fn scan(prefix: &[u8], cursor: Option<&str>, limit: Option<u32>, values: bool) -> Request {
     let cursor = cursor.map(str::to_owned);
-    Verb::Scan { prefix: prefix.to_vec(), cursor, limit, values, numbered: false }.into()
+    Verb::Scan { prefix: prefix.to_vec(), cursor, limit, values }.into()
 }
 
 #[test]
@@ -93,8 +93,23 @@ fn invalid_options_are_refused_with_their_cause() {
 }
 
 #[test]
+fn requests_about_a_group_keep_their_form() {
+    for line in [
+        r#"{"forfeit":{},"shard":1}"#,
+        r#"{"log":{"after":{"group":1,"index":2}},"shard":0}"#,
+        r#"{"compact":{"start":"orders-0","run":7},"id":3}"#,
+    ] {
+        assert_eq!(encoded(&decode(line).unwrap()), format!("{line}\n"));
+    }
+
+    let (code, message, id) = refusal(r#"{"log":{"after":"canary"},"id":7}"#);
+    assert_eq!((code, id), (ErrorCode::InvalidRequest, Some(RequestId::Number(7))));
+    assert!(!message.contains("canary"), "{message}");
+}
+
+#[test]
 fn tokens_appear_in_no_debug_output_or_error() {
-    let request = Request { verb: Verb::Auth { token: Token::new("canary") }, id: None };
+    let request = Request::from(Verb::Auth { token: Token::new("canary") });
     assert!(!format!("{request:?}").contains("canary"));
     let (_, message, _) = refusal("{\"auth\":\"canary\"}");
     assert!(!message.contains("canary"), "{message}");
@@ -173,10 +188,13 @@ fn requests_round_trip_through_their_canonical_encoding() {
         (Verb::Auth { token: Token::new("t\"") }.into(), "{\"auth\":{\"token\":\"t\\\"\"}}\n"),
         (Verb::Auth { token: Token::new([0xff]) }.into(), "{\"auth\":{\"token64\":\"/w==\"}}\n"),
         (
-            Request { verb: Verb::Get { key: b"k".to_vec() }, id: Some(RequestId::Number(u64::MAX)) },
+            Request { id: Some(RequestId::Number(u64::MAX)), ..Verb::Get { key: b"k".to_vec() }.into() },
             "{\"get\":{\"key\":\"k\"},\"id\":18446744073709551615}\n",
         ),
-        (Request { verb: Verb::Ping, id: Some(RequestId::Text("a\"b".into())) }, "{\"ping\":{},\"id\":\"a\\\"b\"}\n"),
+        (
+            Request { id: Some(RequestId::Text("a\"b".into())), ..Verb::Ping.into() },
+            "{\"ping\":{},\"id\":\"a\\\"b\"}\n",
+        ),
     ];
     for (request, line) in cases {
         assert_eq!(encoded(&request), line);
@@ -270,7 +288,7 @@ fn unrepresentable_numbers_and_strings_are_invalid_but_not_malformed() {
 fn the_batch_limit_is_exact() {
     let batch = |count: usize| {
         let changes = vec![Change::Remove { key: b"k".to_vec() }; count];
-        encoded(&Request { verb: Verb::Batch(changes), id: Some(RequestId::Number(7)) })
+        encoded(&Request { id: Some(RequestId::Number(7)), ..Verb::Batch(changes).into() })
     };
     assert!(decode(batch(10_000).trim_end()).is_ok());
     let (code, message, id) = refusal(batch(10_001).trim_end());

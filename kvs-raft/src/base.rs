@@ -1,7 +1,6 @@
 //! What all other parts use: the machine, tasks, timeouts, levels and names. Imports nothing else of this crate.
 
 pub(crate) mod group_id;
-pub(crate) mod intern;
 pub(crate) mod keys;
 pub(crate) mod level;
 pub(crate) mod lock;

@@ -15,18 +15,16 @@ use std::sync::{Arc, Mutex, Weak};
 
 use arc_swap::ArcSwapOption;
 use kvs_engine::feed::Event;
-use kvs_engine::{Change, KvStore, Outcome, Result};
+use kvs_engine::{Change, Error, KvStore, Outcome, Result};
 use kvs_protocol::hand_over::Successor;
-use kvs_protocol::refusal::{Refusal, cluster_down};
 use kvs_protocol::shards::{Shard, Slots, Status};
 use openraft::Instant as _;
 use tokio::sync::{Notify, watch};
 
 use crate::base::group_id::GroupId;
-use crate::base::intern::intern;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
-use fence::{ARRIVING, Fence};
+use fence::{Closure, Fence};
 use outbox::Outbox;
 use record::{Applied, Record};
 use tracker::Tracker;
@@ -78,8 +76,8 @@ pub(crate) struct Ownership {
     pub(crate) number: u32,
     wanted: ArcSwapOption<Wanted>,
     applied: ArcSwapOption<Applied>,
-    /// The successor of a sealed group, and the refusal that names it.
-    seal: ArcSwapOption<(Successor, &'static str)>,
+    /// The successor of a sealed group.
+    seal: ArcSwapOption<Successor>,
     notes: Mutex<Notes>,
     status: watch::Sender<Status>,
     /// Signals that another record was applied.
@@ -144,15 +142,13 @@ impl Ownership {
     }
 
     pub(crate) fn sealed_for(&self) -> Option<Successor> {
-        self.seal.load().as_ref().map(|seal| seal.0)
+        self.seal.load().as_deref().copied()
     }
 
     /// Takes note of the seal in the applied position.
     pub(crate) fn set_seal(&self, to: Option<Successor>) {
         if to != self.sealed_for() {
-            let detail = |to| format!("this store was handed over to {to}; connect to that store");
-            let refusal = |to| intern(Refusal::ReadOnly.message(detail(to)));
-            self.seal.store(to.map(|to| Arc::new((to, refusal(to)))));
+            self.seal.store(to.map(Arc::new));
         }
     }
 
@@ -171,15 +167,15 @@ impl Ownership {
     /// Decides which keys this member may serve now.
     #[inline]
     pub(crate) fn fence(&self) -> Fence {
-        if let Some(seal) = &*self.seal.load() {
-            return Fence::Closed(seal.1);
+        if let Some(successor) = self.sealed_for() {
+            return Fence::Closed(Closure::Sealed(successor));
         }
         match self.applied() {
-            Some(applied) if applied.record.number != self.number => Fence::Closed(cluster_down::OTHER_NUMBER),
-            Some(applied) if !applied.is_confirmed => Fence::Closed(cluster_down::UNCONFIRMED),
+            Some(applied) if applied.record.number != self.number => Fence::Closed(Closure::OtherNumber),
+            Some(applied) if !applied.is_confirmed => Fence::Closed(Closure::Unconfirmed),
             Some(applied) => Fence::Slots(applied),
             None if self.number > 0 || self.wants_several() && self.notes.locked().must_wait_for_record() => {
-                Fence::Closed(cluster_down::NO_RECORD)
+                Fence::Closed(Closure::NoRecord)
             }
             None => Fence::Open,
         }
@@ -189,7 +185,7 @@ impl Ownership {
     pub(crate) fn must_wait<'a>(&self, mut results: impl Iterator<Item = &'a Result<Outcome>>) -> bool {
         self.applied.load().is_some()
             && self.notes.locked().waits_until.is_some_and(|until| Instant::now() < until)
-            && results.any(|result| result.as_ref().err() == Some(&ARRIVING))
+            && results.any(|result| matches!(result, Err(Error::SlotArriving)))
     }
 
     /// Passes the changes of an applied entry to the copy that is in progress. Calls `changes` only if there is one.
@@ -209,8 +205,8 @@ impl Ownership {
         let (applied, wanted) = (self.applied(), self.wanted().filter(|_| self.number == 0));
         let record = applied.as_ref().map(|applied| &applied.record);
         let closure = match &applied {
-            Some(applied) if applied.record.number != self.number => Some(cluster_down::OTHER_NUMBER),
-            Some(applied) if !applied.is_confirmed => Some(cluster_down::UNCONFIRMED),
+            Some(applied) if applied.record.number != self.number => Some(Closure::OtherNumber),
+            Some(applied) if !applied.is_confirmed => Some(Closure::Unconfirmed),
             _ => None,
         };
         // The map of a restored shard has the addresses of the store that the backup came from.
@@ -227,7 +223,7 @@ impl Ownership {
             slots,
             step: record.and_then(|record| record.step.as_ref()).map(record::Step::outline),
             copied_records: notes.copied_records,
-            problem: problem.or_else(|| Refusal::ClusterDown.detail(closure?).map(str::to_owned)),
+            problem: problem.or_else(|| closure.map(Closure::reason)),
             map,
             ..Status::default()
         }

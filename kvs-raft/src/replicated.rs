@@ -1,4 +1,4 @@
-//! Implements `KvsEngine` for one member of a replicated store. `ReplicatedStore` starts the Raft thread, submits
+//! Implements `KvsEngine` and `Backend` for one member of a replicated store. `ReplicatedStore` starts the Raft thread, submits
 //! operations to it, and serves scans and backups from the local store.
 
 use std::borrow::Cow;
@@ -14,8 +14,8 @@ use kvs_engine::feed::Feed;
 use kvs_engine::lanes::Lane;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Listing, Operation, Options, Outcome,
-    Page, PlainSet, Program, Result, Scan, Stats, Work,
+    Backend, Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Listing, Operation, Options,
+    Outcome, Page, PlainSet, Result, Scan, Stats, Work,
 };
 use kvs_protocol::archive::{self, EntryName};
 use kvs_protocol::events::{Event, EventKind};
@@ -25,12 +25,10 @@ use tokio::sync::watch;
 
 use crate::archive::page;
 use crate::base::keys::{self, POSITION_KEY, RESERVED_PREFIX, check_operation};
-use crate::base::level::Feature;
 use crate::base::lock::Lock as _;
 use crate::base::platform::Listener;
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
 use crate::execution::remote_scan;
-use crate::execution::round::check_levels;
 use crate::group::damage;
 use crate::group::health::{Health, not_ready};
 use crate::group::log_compaction::may_have_archive;
@@ -73,7 +71,7 @@ struct Shared {
 
 impl ReplicatedStore {
     /// Opens this member's data, and joins the other members. Damaged or outdated data is deleted if the other members
-    /// can replace it. From now on, a panic on the Raft thread is a [fatal](KvsEngine::fatal) error.
+    /// can replace it. From now on, a panic on the Raft thread is a [fatal](Backend::fatal) error.
     ///
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
@@ -271,15 +269,10 @@ impl ReplicatedStore {
         leadership.leader_term().is_some() && store.ownership.sealed_for().is_none()
     }
 
-    fn enqueue_work(&self, work: Work, completion: Completion) {
-        let is_confirmed = completion.lane().is_some_and(Lane::is_confirmed);
-        self.shared.frontend.enqueue(work, Origin::Local, completion, is_confirmed);
-    }
-
     fn enqueue_set(&self, set: &PlainSet<'_>, completion: Completion) {
         let operation = Operation::Set { key: set.key.to_vec(), value: set.value.to_vec() };
         let bytes = operation.payload_bytes();
-        self.enqueue(operation, completion.expecting(bytes));
+        self.enqueue(Work::Operation(operation), completion.expecting(bytes));
     }
 
     fn wait_for(&self, operation: Operation, is_confirmed: bool) -> Result<Outcome> {
@@ -350,18 +343,69 @@ fn not_started(error: io::Error) -> Error {
 }
 
 impl KvsEngine for ReplicatedStore {
-    const NAME: &'static str = KvStore::NAME;
+    fn execute(&self, operation: Operation) -> Result<Outcome> {
+        check_operation(&operation, self.shared.frontend.store.options.limits)?;
+        let is_confirmed = matches!(operation, Operation::Get { .. }) && {
+            let (sender, receiver) = mpsc::channel();
+            self.shared.frontend.confirm(move |is_confirmed| _ = sender.send(is_confirmed));
+            receiver.recv() == Ok(true)
+        };
+        self.wait_for(operation, is_confirmed)
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        self.enqueue(operation, completion);
+        self.enqueue(Work::Operation(operation), completion);
         self.kick();
     }
 
-    fn enqueue(&self, operation: Operation, completion: Completion) {
-        if let Err(error) = check_operation(&operation, self.shared.frontend.store.options.limits) {
+    fn scan(&self, scan: &Scan) -> Result<Page> {
+        let (mut page, fence) = self.scan_with(|| self.read(|store| store.scan(scan)))?;
+        page.entries.retain(|entry| is_served(&fence, &entry.key));
+        Ok(page)
+    }
+
+    fn stats(&self) -> Stats {
+        let store = self.shared.frontend.store.get();
+        let (stats, log) = (store.stats(), self.shared.frontend.log.stats());
+        Stats {
+            keys: stats.keys.saturating_sub(store.group_keys()),
+            disk_bytes: stats.disk_bytes + log.disk_bytes,
+            syncs: log.syncs,
+            read_only: self.shared.frontend.check_space() == Err(Error::NoSpace),
+            damaged_members: Some(damage::count(&self.shared.node)),
+            ..stats
+        }
+    }
+
+    /// Returns the fatal error, if there is one. Nothing needs to be flushed, because every acknowledged write is
+    /// already durable on a majority.
+    fn flush(&self) -> Result<()> {
+        self.fatal().map_or(Ok(()), Err)
+    }
+
+    fn close(&self) -> Result<()> {
+        let Shared { frontend, thread, closed, .. } = &*self.shared;
+        let Frontend { store, log, stop, .. } = &**frontend;
+        let mut thread = thread.locked();
+        stop.notify_one();
+        if let Some(thread) = thread.take() {
+            // The panic hook has already reported a panic of the thread.
+            let _ = thread.join();
+        }
+        closed.get_or_init(|| store.get().close().and(log.close())).clone()
+    }
+}
+
+impl Backend for ReplicatedStore {
+    fn enqueue(&self, work: Work, completion: Completion) {
+        let frontend = &self.shared.frontend;
+        if let Work::Operation(operation) = &work
+            && let Err(error) = check_operation(operation, frontend.store.options.limits)
+        {
             return completion.complete(Err(error));
         }
-        self.enqueue_work(Work::Operation(operation), completion);
+        let is_confirmed = completion.lane().is_some_and(Lane::is_confirmed);
+        frontend.enqueue(work, Origin::Local, completion, is_confirmed);
     }
 
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
@@ -385,58 +429,25 @@ impl KvsEngine for ReplicatedStore {
         }
     }
 
-    fn execute(&self, operation: Operation) -> Result<Outcome> {
-        check_operation(&operation, self.shared.frontend.store.options.limits)?;
-        let is_confirmed = matches!(operation, Operation::Get { .. }) && {
-            let (sender, receiver) = mpsc::channel();
-            self.shared.frontend.confirm(move |is_confirmed| _ = sender.send(is_confirmed));
-            receiver.recv() == Ok(true)
-        };
-        self.wait_for(operation, is_confirmed)
+    /// The Raft thread runs the rounds.
+    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
+        self.enqueue(work, completion);
+        false
     }
 
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        self.enqueue_work(Work::Program(program), completion);
-    }
-
-    fn is_full(&self) -> bool {
-        let Frontend { store, log, .. } = &*self.shared.frontend;
-        store.get().is_read_only() || log.check_growth().is_err()
-    }
-
-    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
-        let store = &self.shared.frontend.store;
-        store.options.cache.is_some() && store.get().awaits_eviction(keys)
-    }
-
-    fn is_eviction_blocked(&self) -> bool {
-        self.shared.frontend.store.get().is_eviction_blocked()
+    fn run_queued(&self) -> bool {
+        false
     }
 
     fn kick(&self) {
         self.shared.frontend.queue.wake();
     }
 
-    fn prefetch(&self, keys: &[&[u8]]) {
-        self.shared.frontend.store.get().prefetch(keys);
-    }
-
-    /// Only the leader runs requests on its own store.
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
-        self.shared.frontend.leadership.leader_term()?;
-        self.shared.frontend.store.get().disk_read_for(keys)
-    }
-
-    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
-        self.shared.frontend.leadership.leader_term()?;
-        self.shared.frontend.store.get().rehearse(request)
-    }
-
     fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
         self.shared.frontend.confirm(confirmed);
     }
 
-    fn show_confirmed(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+    fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.shared.frontend.show_confirmed(keys, show);
     }
 
@@ -452,17 +463,6 @@ impl KvsEngine for ReplicatedStore {
     fn version(&self, key: &[u8]) -> Result<u64> {
         self.catch_up()?;
         self.read(|store| store.version(key)).and_then(|it| self.shared.frontend.store.fence().check(key).map(|()| it))
-    }
-
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        let (mut page, fence) = self.scan_with(|| self.read(|store| store.scan(scan)))?;
-        page.entries.retain(|entry| is_served(&fence, &entry.key));
-        Ok(page)
-    }
-
-    fn count(&self) -> Result<u64> {
-        self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
-        self.read(|store| Ok(store.count()?.saturating_sub(store.group_keys())))
     }
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
@@ -486,6 +486,62 @@ impl KvsEngine for ReplicatedStore {
         self.read(|store| store.list_at_once(Listing { is_wanted, ..listing }))
     }
 
+    fn count(&self, database: Option<u8>) -> Result<u64> {
+        self.catch_up()?;
+        self.shared.frontend.store.fence().check_open()?;
+        self.read(|store| {
+            let reserved = match database {
+                Some(database) => keys::count_reserved(store, database),
+                None => store.group_keys(),
+            };
+            Ok(store.count(database)?.saturating_sub(reserved))
+        })
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        let store = self.shared.frontend.store.get();
+        let mut databases = store.database_stats()?;
+        databases.retain_mut(|stats| {
+            stats.keys = stats.keys.saturating_sub(keys::count_reserved(&store, stats.database));
+            // The group's keys are strings. A sample may have counted them with another type.
+            let mut excess = stats.keys_by_kind.iter().sum::<u64>().saturating_sub(stats.keys);
+            for keys in &mut stats.keys_by_kind {
+                let removed = excess.min(*keys);
+                (*keys, excess) = (*keys - removed, excess - removed);
+            }
+            stats.expiring_keys = stats.expiring_keys.min(stats.keys);
+            stats.keys > 0
+        });
+        Some(databases)
+    }
+
+    fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        self.read(|store| store.count_hashes_with_times(database))
+    }
+
+    fn feed(&self) -> Option<Arc<Feed>> {
+        Some(Arc::clone(&self.shared.frontend.store.feed))
+    }
+
+    fn fatal(&self) -> Option<Error> {
+        let Frontend { store, log, .. } = &*self.shared.frontend;
+        store.get().fatal().or_else(|| log.fatal()).or_else(|| store.local.failure().cloned())
+    }
+
+    fn is_full(&self) -> bool {
+        let Frontend { store, log, .. } = &*self.shared.frontend;
+        store.get().is_read_only() || log.check_growth().is_err()
+    }
+
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        let store = &self.shared.frontend.store;
+        store.options.cache.is_some() && store.get().awaits_eviction(keys)
+    }
+
+    fn is_eviction_blocked(&self) -> bool {
+        self.shared.frontend.store.get().is_eviction_blocked()
+    }
+
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         if self.cleans_up() { self.read(|store| store.trash(max)) } else { Ok(Vec::new()) }
@@ -493,6 +549,11 @@ impl KvsEngine for ReplicatedStore {
 
     fn trash_records(&self) -> Result<u64> {
         self.read(KvStore::trash_records)
+    }
+
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        // A former leader only frees its cache.
+        Some(self.shared.frontend.store.get().idle_collections()).filter(|_| self.cleans_up()).unwrap_or_default()
     }
 
     fn erase(&self, hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
@@ -515,86 +576,29 @@ impl KvsEngine for ReplicatedStore {
         Ok(reclaimed_bytes + log_bytes.saturating_sub(frontend.log.stats().disk_bytes))
     }
 
-    fn idle_collections(&self) -> Vec<Vec<u8>> {
-        // A former leader only frees its cache.
-        Some(self.shared.frontend.store.get().idle_collections()).filter(|_| self.cleans_up()).unwrap_or_default()
-    }
-
-    fn feed(&self) -> Option<Arc<Feed>> {
-        Some(Arc::clone(&self.shared.frontend.store.feed))
-    }
-
-    fn count_database(&self, database: u8) -> Result<u64> {
-        self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
-        self.read(|store| Ok(store.count_database(database)?.saturating_sub(keys::count_reserved(store, database))))
-    }
-
-    fn accepts_field_times(&self) -> bool {
-        let node = &self.shared.node;
-        node.has_group() && check_levels(node, Feature::FieldTimes).is_ok()
-    }
-
-    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
-        let store = self.shared.frontend.store.get();
-        let mut databases = store.database_stats()?;
-        databases.retain_mut(|stats| {
-            stats.keys = stats.keys.saturating_sub(keys::count_reserved(&store, stats.database));
-            // The group's keys are strings. A sample may have counted them with another type.
-            let mut excess = stats.keys_by_kind.iter().sum::<u64>().saturating_sub(stats.keys);
-            for keys in &mut stats.keys_by_kind {
-                let removed = excess.min(*keys);
-                (*keys, excess) = (*keys - removed, excess - removed);
-            }
-            stats.expiring_keys = stats.expiring_keys.min(stats.keys);
-            stats.keys > 0
-        });
-        Some(databases)
-    }
-
     /// The backup has every write that was acknowledged before the call.
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
         self.catch_up()?;
         self.read(|store| store.backup_into(target, also))
     }
 
-    fn stats(&self) -> Stats {
-        let store = self.shared.frontend.store.get();
-        let (stats, log) = (store.stats(), self.shared.frontend.log.stats());
-        Stats {
-            keys: stats.keys.saturating_sub(store.group_keys()),
-            disk_bytes: stats.disk_bytes + log.disk_bytes,
-            syncs: log.syncs,
-            read_only: self.shared.frontend.check_space() == Err(Error::NoSpace),
-            damaged_members: Some(damage::count(&self.shared.node)),
-            ..stats
-        }
-    }
-
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         self.shared.frontend.store.get().missing_files()
     }
 
-    /// Returns the fatal error, if there is one. Nothing needs to be flushed, because every acknowledged write is
-    /// already durable on a majority.
-    fn flush(&self) -> Result<()> {
-        self.fatal().map_or(Ok(()), Err)
+    fn prefetch(&self, keys: &[&[u8]]) {
+        self.shared.frontend.store.get().prefetch(keys);
     }
 
-    fn close(&self) -> Result<()> {
-        let Shared { frontend, thread, closed, .. } = &*self.shared;
-        let Frontend { store, log, stop, .. } = &**frontend;
-        let mut thread = thread.locked();
-        stop.notify_one();
-        if let Some(thread) = thread.take() {
-            // The panic hook has already reported a panic of the thread.
-            let _ = thread.join();
-        }
-        closed.get_or_init(|| store.get().close().and(log.close())).clone()
+    /// Only the leader runs requests on its own store.
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
+        self.shared.frontend.leadership.leader_term()?;
+        self.shared.frontend.store.get().disk_read_for(keys)
     }
 
-    fn fatal(&self) -> Option<Error> {
-        let Frontend { store, log, .. } = &*self.shared.frontend;
-        store.get().fatal().or_else(|| log.fatal()).or_else(|| store.local.failure().cloned())
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        self.shared.frontend.leadership.leader_term()?;
+        self.shared.frontend.store.get().rehearse(request)
     }
 }
 

@@ -170,7 +170,7 @@ impl Session {
             (None, None) => Ok(()),
             (Some(Grant { role, .. }), Some(needed)) if role != needed && role != Role::Write => {
                 let detail = format!("`{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
-                Err(WireError::new(ErrorCode::Forbidden, Refusal::Role.message(detail)))
+                Err(WireError::refused(ErrorCode::Forbidden, Refusal::Role, detail))
             }
             (Some(Grant { scope: Scope::ALL, .. }), _) => Ok(()),
             (Some(Grant { scope, .. }), _) => scope.check(needed_scope()),

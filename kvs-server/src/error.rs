@@ -104,6 +104,11 @@ pub enum ServerError {
     #[error("{0}; this command writes to the store; `stats`, `scan`, `dump`, `backup` and `verify` only read it")]
     NotWritable(#[source] kvs_engine::Error),
 
+    /// The backup or the archive lacks what the settings ask for. The administrator must change them. The Kubernetes
+    /// operator reads the kind of the refusal.
+    #[error("{1}")]
+    NotRestorable(Refusal, String),
+
     /// The engine failed while opening, running or closing the store. The engine's message says what to do.
     #[error(transparent)]
     Engine(#[from] kvs_engine::Error),
@@ -113,7 +118,7 @@ pub enum ServerError {
     Pool(#[from] PoolError),
 
     /// Another operation failed.
-    #[error("{context}{}{source}", if context.is_empty() { "" } else { ": " })]
+    #[error("{context}: {source}")]
     Io {
         /// The operation that failed.
         context: String,
@@ -122,11 +127,6 @@ pub enum ServerError {
     },
 }
 
-/// A refused restore. It is the source of a [`ServerError::Io`], because a released enum can't gain a variant.
-#[derive(Debug, thiserror::Error)]
-#[error("{1}")]
-struct Refused(Refusal, String);
-
 impl ServerError {
     /// Whether the cause is a full volume.
     pub(crate) fn is_about_space(&self) -> bool {
@@ -134,20 +134,13 @@ impl ServerError {
             || TerminationMessage { cause: self.cause(), text: self.to_string() }.is_about_space()
     }
 
-    /// Like [`Self::Configuration`], with a cause that the operator reads.
-    pub(crate) fn refused(refusal: Refusal, text: String) -> Self {
-        Self::io("", io::Error::other(Refused(refusal, text)))
-    }
-
-    fn refusal(&self) -> Option<Refusal> {
-        let Self::Io { source, .. } = self else { return None };
-        source.get_ref()?.downcast_ref::<Refused>().map(|refused| refused.0)
-    }
-
     /// The more specific cause for the termination message.
     fn detail(&self) -> Option<&'static str> {
-        let Self::Io { source, .. } = self else { return None };
-        self.refusal().map(Into::into).or_else(|| ServiceError::within(source)?.cause.as_ref().map(Into::into))
+        match self {
+            Self::NotRestorable(refusal, _) => Some(refusal.into()),
+            Self::Io { source, .. } => ServiceError::within(source)?.cause.as_ref().map(Into::into),
+            _ => None,
+        }
     }
 
     pub(crate) fn io(context: impl Into<String>, source: io::Error) -> Self {
@@ -158,8 +151,7 @@ impl ServerError {
     #[must_use]
     pub fn cause(&self) -> TerminationCause {
         match self {
-            Self::Configuration(_) => TerminationCause::Configuration,
-            _ if self.refusal().is_some() => TerminationCause::Configuration,
+            Self::Configuration(_) | Self::NotRestorable(..) => TerminationCause::Configuration,
             Self::WrongEngine { .. } => TerminationCause::WrongEngine,
             Self::ForeignVolume { .. } => TerminationCause::ForeignVolume,
             Self::Engine(kvs_engine::Error::Corruption { .. }) => TerminationCause::Corruption,
@@ -181,8 +173,7 @@ impl ServerError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Configuration(_) => EXIT_USAGE,
-            _ if self.refusal().is_some() => EXIT_USAGE,
+            Self::Configuration(_) | Self::NotRestorable(..) => EXIT_USAGE,
             Self::Engine(kvs_engine::Error::Corruption { .. }) | Self::DamagedBackup { .. } => EXIT_DAMAGED,
             // The identity file has no checksum, so damage is found when the file is parsed.
             Self::Io { source, .. } if source.kind() == io::ErrorKind::InvalidData => EXIT_DAMAGED,
@@ -220,7 +211,7 @@ mod tests {
     #[test]
     fn a_refused_restore_is_an_error_of_configuration_with_a_named_cause() {
         let (error, file) =
-            (ServerError::refused(Refusal::BackupMissing, "why".into()), tempfile::NamedTempFile::new().unwrap());
+            (ServerError::NotRestorable(Refusal::BackupMissing, "why".into()), tempfile::NamedTempFile::new().unwrap());
         error.write_termination_log(file.path());
         assert_eq!(std::fs::read_to_string(file).unwrap(), "configuration: [BackupMissing] why\n");
         assert_eq!(error.exit_code(), EXIT_USAGE);

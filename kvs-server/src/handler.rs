@@ -36,8 +36,7 @@ use std::time::Instant;
 
 use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Clients, ReadCommand, Registration, Request, Scripts, Value, to_outcome};
-use kvs_engine::dynamic::Store;
-use kvs_engine::{Attempt, AttemptCause, Completion, Outcome, PlainSet, Program as _, Work};
+use kvs_engine::{Attempt, AttemptCause, Backend, Completion, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError, slow};
 use tokio::sync::Semaphore;
@@ -70,7 +69,7 @@ pub(crate) const PREFETCHED_REQUESTS: usize = 32;
 
 /// Passes requests to the engine.
 pub(crate) struct Handler {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     server_info: Arc<ServerInfo>,
     all_keys: AllKeys,
     scripts: Arc<Scripts>,
@@ -105,7 +104,7 @@ impl Handler {
     /// # Errors
     /// Every [`PoolError`].
     pub(crate) fn new(
-        store: Arc<dyn Store>,
+        store: Arc<dyn Backend>,
         server_info: ServerInfo,
         scripts: Arc<Scripts>,
         channels: Arc<Channels>,
@@ -224,11 +223,11 @@ impl Handler {
         self.store.confirm(Box::new(confirmed));
     }
 
-    /// Reads values that are already durable; see [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values). The
+    /// Reads values that are already durable; see [`Backend::show_values`](kvs_engine::Backend::show_values). The
     /// caller authorizes the gets, and has them [confirmed](Self::confirm) on a member.
     pub(crate) fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.commit_if_due(Instant::now);
-        self.store.show_confirmed(keys, &mut |value| {
+        self.store.show_values(keys, &mut |value| {
             let continues = show(value);
             // A round can't run here, inside of the engine.
             if write_coalescer::is_due(Instant::now) {
@@ -252,7 +251,7 @@ impl Handler {
     }
 
     /// Stores strings whose old records are probably in memory; see
-    /// [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets). The caller authorizes the sets.
+    /// [`Backend::enqueue_sets`](kvs_engine::Backend::enqueue_sets). The caller authorizes the sets.
     pub(crate) fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
         if self.store.disk_read_for(&mut sets.iter().map(|set| set.key.into())).is_none() {
             self.writes.submit_sets(sets, completion_for);
@@ -285,7 +284,11 @@ impl Handler {
         if session.only_reads() {
             request.make_scripts_read_only();
         }
-        let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
+        let name = || match &request {
+            Request::Verb(Verb::Watch(_) | Verb::Log(_) | Verb::Forfeit, _) => "this command",
+            Request::Verb(verb, _) => verb.name().as_str(),
+            _ => "this command",
+        };
         if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
             if matches!(request, Request::Transaction(_)) {
                 responses.watched.clear();
@@ -299,7 +302,6 @@ impl Handler {
         let may_queue = self.writes.may_queue(&request);
         let next = match request {
             Request::Verb(verb, database) => self.prepare_verb(verb, database, number, session, responses),
-            Request::Watch(watch) => self.prepare_watch(*watch, number, responses),
             request => self.prepare_command(request, may_queue, number, session, responses),
         };
         match next {
@@ -328,7 +330,7 @@ impl Handler {
         Next::Reply(match verb {
             Verb::Ping => Reply::Direct(Answer::Bytes(b"pong".to_vec())),
             Verb::Auth { token } => direct(session.authenticate(&token).map(|()| Answer::Null)),
-            Verb::Scan { prefix, cursor, limit, values, .. } => {
+            Verb::Scan { prefix, cursor, limit, values } => {
                 direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values).map(Answer::Page))
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
@@ -345,6 +347,10 @@ impl Handler {
                 let parts = backup_stream::begin(&self.store, &self.all_keys.flushes, &self.backups);
                 parts.map_or_else(Reply::Refused, Reply::Backup)
             }
+            Verb::Log(request) => self.read_log(*request, session, &responses.peer(session.token_name())),
+            Verb::Forfeit => self.forfeit(&responses.peer(session.token_name())),
+            Verb::Compact(request) => self.compact(*request, &responses.peer(session.token_name())),
+            Verb::Watch(watch) => return self.prepare_watch(*watch, database, number, responses),
             verb => return self.prepare_operation(verb, number, responses),
         })
     }
@@ -373,15 +379,13 @@ impl Handler {
             Verb::Exists { key } | Verb::Length { key } => drop(is_reserved(key)),
             _ => {}
         }
-        let Some(operation) = operation_of(verb) else {
-            return Next::Reply(Reply::Refused(WireError::new(ErrorCode::InvalidRequest, "this verb needs RESP")));
-        };
+        let operation = operation_of(verb).expect("`prepare_verb` has answered the verbs without keys");
         let completion = responses.completion(number).expecting(operation.payload_bytes() + reply_bytes.get());
         Next::Submit(Submission { work: Work::Operation(operation), completion, has_open_reply: false })
     }
 
     /// Makes a watch a fence, after which it begins.
-    fn prepare_watch(&self, watch: Watch, number: u64, responses: &Arc<ResponseQueue>) -> Next {
+    fn prepare_watch(&self, watch: Watch, database: u8, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         let Some(feed) = self.store.feed() else {
             return Next::Reply(Reply::Refused(WireError::new(
                 ErrorCode::NotSupported,
@@ -399,7 +403,7 @@ impl Handler {
         }
         // The watch begins after a fence. A single server has then finished the writes that began without reporting
         // strings, and a member gets an entry, which gives it a position.
-        let watcher = Watcher::new(watch, registration, feed, self.waiting.add_watcher());
+        let watcher = Watcher::new(watch, database, registration, feed, self.waiting.add_watcher());
         let responses = Arc::clone(responses);
         let begin = move |fenced: kvs_engine::Result<Outcome>| match fenced {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),

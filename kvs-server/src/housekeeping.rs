@@ -14,7 +14,7 @@ mod seconds;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 
 use crate::data_dir::in_place;
 use crate::limits::WATCH_LIFETIME;
@@ -29,7 +29,7 @@ const CHECKS_PER_DISMISSAL: u32 = 5;
 const MEMORY_LIMIT_CHECK_SECONDS: u32 = 10;
 
 /// Runs until the task is aborted.
-pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf, queues: Queues) {
+pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir: PathBuf, queues: Queues) {
     tokio::join!(
         queues::run(&shared, store.clone(), queues),
         events::run(shared.handler.server_info(), store.clone()),
@@ -42,7 +42,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: P
     );
 }
 
-async fn age_watches(store: Weak<dyn Store>) {
+async fn age_watches(store: Weak<dyn Backend>) {
     loop {
         tokio::time::sleep(WATCH_LIFETIME).await;
         if let Some(feed) = store.upgrade().and_then(|store| store.feed()) {
@@ -62,7 +62,7 @@ async fn follow_memory_limit(shared: &Shared) {
 
 /// Waits until this server serves, and then deletes what `restore --replace` has left beside the data directory.
 /// A follower does not wait, because it needs room for its copy. Neither does a server that the former data keeps from serving.
-async fn delete_replaced(shared: &Shared, store: Weak<dyn Store>, data_dir: PathBuf) {
+async fn delete_replaced(shared: &Shared, store: Weak<dyn Backend>, data_dir: PathBuf) {
     let (server, leftovers) = (shared.handler.server_info(), in_place::leftovers(&data_dir));
     // A restored shard has no map until shard 0 has reached all shards.
     let waits_for_shards = || server.shards.as_ref().is_some_and(|it| it.is_split() && it.status().map.is_none());

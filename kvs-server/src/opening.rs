@@ -12,8 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kvs_commands::{Channels, Scripts};
-use kvs_engine::dynamic::Store;
-use kvs_engine::{KvStore, Options};
+use kvs_engine::{Backend, KvStore, Options};
 use kvs_protocol::events::{Event, EventKind, RecentEvents};
 use kvs_protocol::group_view::GroupView;
 use kvs_protocol::names::EngineName;
@@ -111,10 +110,10 @@ pub(crate) fn open(
     data_dir: &DataDir,
     settings: &Settings,
     options: Options,
-) -> Result<(Arc<dyn Store>, Opened), ServerError> {
+) -> Result<(Arc<dyn Backend>, Opened), ServerError> {
     let (path, began) = (&data_dir.path, Instant::now());
     let mut opened = Opened::with_scripts(settings.scripts());
-    let store: Arc<dyn Store> = match (data_dir.engine, &settings.replication) {
+    let store: Arc<dyn Backend> = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) if settings.cache.is_some() => {
             return Err(ServerError::Configuration(cache::NEEDS_KVS.to_owned()));
         }
@@ -150,12 +149,12 @@ pub(crate) fn open(
 
 /// Opens a store with the sled engine.
 #[cfg(feature = "sled")]
-pub(crate) fn open_sled(path: &Path, options: Options) -> Result<Arc<dyn Store>, ServerError> {
+pub(crate) fn open_sled(path: &Path, options: Options) -> Result<Arc<dyn Backend>, ServerError> {
     Ok(Arc::new(kvs_engine::SledEngine::open_with(path, options)?))
 }
 
 #[cfg(not(feature = "sled"))]
-pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Store>, ServerError> {
+pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Backend>, ServerError> {
     Err(ServerError::Configuration("this server was built without the sled engine; use --engine kvs".into()))
 }
 
@@ -167,7 +166,7 @@ fn open_member(
     settings: &ReplicationSettings,
     server: &Settings,
     opened: &mut Opened,
-) -> Result<Arc<dyn Store>, ServerError> {
+) -> Result<Arc<dyn Backend>, ServerError> {
     let scripts = Arc::clone(&opened.scripts);
     let channels = Arc::clone(&opened.channels);
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
@@ -233,7 +232,7 @@ fn open_member(
     _settings: &ReplicationSettings,
     _: &Settings,
     _: &mut Opened,
-) -> Result<Arc<dyn Store>, ServerError> {
+) -> Result<Arc<dyn Backend>, ServerError> {
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }
 

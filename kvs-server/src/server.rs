@@ -24,8 +24,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
-use kvs_engine::dynamic::Store;
-use kvs_engine::{KvsEngine, Observer};
+use kvs_engine::{Backend, KvsEngine, Observer};
 use kvs_protocol::config::AWAIT_MEMBERS_VARIABLE;
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;
@@ -206,13 +205,13 @@ impl Server {
     ///
     /// # Errors
     /// [`ServerError::Pool`], and [`ServerError::Engine`] if the engine failed or could not close.
-    pub fn serve<E: KvsEngine>(self, engine: E, stop: &Stop) -> Result<(), ServerError> {
+    pub fn serve(self, engine: impl Backend, stop: &Stop) -> Result<(), ServerError> {
         let opened = Opened::with_scripts(self.settings.scripts());
         self.serve_store(Arc::new(engine), opened, stop)
     }
 
     /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
-    fn serve_store(self, store: Arc<dyn Store>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
+    fn serve_store(self, store: Arc<dyn Backend>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
         let queues = queues::parse(self.settings.queues.as_ref()).map_err(ServerError::Configuration)?;
         let redelivered = self.settings.redelivered()?;
         let shared = self.share(&store, &opened)?;
@@ -285,7 +284,7 @@ impl Server {
     }
 
     /// Creates the state that all connections share: the request handler, the pool that runs requests, and the limits.
-    fn share(&self, store: &Arc<dyn Store>, opened: &Opened) -> Result<Arc<Shared>, ServerError> {
+    fn share(&self, store: &Arc<dyn Backend>, opened: &Opened) -> Result<Arc<Shared>, ServerError> {
         let (settings, metrics) = (&self.settings, &self.state.metrics);
         let observer = Arc::new(metrics.pool.clone());
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
@@ -331,7 +330,7 @@ impl Server {
     }
 
     /// Starts to watch the data directory, and gives the admin port access to the open store.
-    fn publish(&self, store: &Arc<dyn Store>, shared: &Arc<Shared>, opened: Opened, queues: Queues) -> Arc<Volume> {
+    fn publish(&self, store: &Arc<dyn Backend>, shared: &Arc<Shared>, opened: Opened, queues: Queues) -> Arc<Volume> {
         let (state, store, shared) = (&self.state, Arc::downgrade(store), Arc::downgrade(shared));
         let volume = Volume::watch(state.data_dir.clone(), opened.identity.clone(), store.clone(), state.addr);
         state.open.get_or_init(|| OpenState { opened, volume: Arc::clone(&volume), store, shared, queues });

@@ -135,8 +135,8 @@ fn is_permitted(verb: VerbName, role: Role) -> bool {
     match verb {
         VerbName::Ping | VerbName::Auth => true,
         VerbName::Get | VerbName::Exists | VerbName::Length | VerbName::Ttl => role != Role::None,
-        VerbName::Scan | VerbName::Count | VerbName::Info => role != Role::None,
-        VerbName::Add | VerbName::Expire => role == Role::Write,
+        VerbName::Scan | VerbName::Count | VerbName::Info | VerbName::Watch => role != Role::None,
+        VerbName::Add | VerbName::Expire | VerbName::Log | VerbName::Forfeit | VerbName::Compact => role == Role::Write,
         VerbName::Set | VerbName::Take | VerbName::Remove | VerbName::Batch | VerbName::Clear | VerbName::Backup => {
             role == Role::Write
         }
@@ -163,7 +163,7 @@ fn request(verb: VerbName, protocol: Protocol) -> Option<String> {
             VerbName::Count => &["DBSIZE"],
             VerbName::Clear => &["FLUSHDB"],
             VerbName::Info => &["INFO"],
-            VerbName::Backup => return None,
+            VerbName::Backup | VerbName::Watch | VerbName::Log | VerbName::Forfeit | VerbName::Compact => return None,
         };
         return Some(resp(words));
     }
@@ -185,6 +185,9 @@ fn request(verb: VerbName, protocol: Protocol) -> Option<String> {
         VerbName::Clear => r#"{"clear":{}}"#.to_owned(),
         VerbName::Info => r#"{"info":{}}"#.to_owned(),
         VerbName::Backup => r#"{"backup":{}}"#.to_owned(),
+        VerbName::Compact => r#"{"compact":{}}"#.to_owned(),
+        // A watch never ends, and the others need a group.
+        VerbName::Watch | VerbName::Log | VerbName::Forfeit => return None,
     };
     Some(line + "\n")
 }

@@ -11,14 +11,15 @@ use std::time::{Duration, Instant};
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Result, Scan, Stats,
+    Backend, Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Result, Scan,
+    Stats,
 };
 use kvs_protocol::ErrorCode;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::ServerError;
 use kvs_server::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER, FATAL_DRAIN_DEADLINE, MAX_PIPELINE_REQUESTS};
-use kvs_testing::Hooked;
+use kvs_testing::{BeforeEach, Double, Doubled, Hooked};
 use support::document::assert_documented;
 use support::{Embedded, Wire, code_of, http_get, say, until};
 
@@ -59,8 +60,10 @@ impl Switched {
     }
 }
 
-impl KvsEngine for Switched {
-    const NAME: &'static str = "switched";
+impl Double for Switched {
+    fn inner(&self) -> &dyn Backend {
+        &self.memory
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
         let is_set = matches!(operation, Operation::Set { .. });
@@ -79,7 +82,7 @@ impl KvsEngine for Switched {
         self.memory.submit(operation, completion);
     }
 
-    fn enqueue(&self, operation: Operation, completion: Completion) {
+    fn enqueue_operation(&self, operation: Operation, completion: Completion) {
         match &self.uncommitted {
             Some(uncommitted) => uncommitted.lock().unwrap().push((operation, completion)),
             None => self.submit(operation, completion),
@@ -99,26 +102,14 @@ impl KvsEngine for Switched {
         self.memory.value_bytes_at_most(key)
     }
 
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        // A `clear` scans for the keys that it removes. Only those of database 0 have no prefix.
+    fn before_scan(&self, database: Option<u8>, scan: &Scan) {
+        // A `clear` scans for the keys that it removes.
         let is_clear = scan.max_keys == CLEAR_BATCH_KEYS && !scan.values && scan.prefix.is_empty();
+        let is_clear = is_clear && database.is_none_or(|database| database == 0);
         if let Some(meeting) = self.clears.as_ref().filter(|_| is_clear) {
             meeting.wait();
             meeting.wait();
         }
-        self.memory.scan(scan)
-    }
-
-    fn stats(&self) -> Stats {
-        self.memory.stats()
-    }
-
-    fn flush(&self) -> Result<()> {
-        Ok(())
-    }
-
-    fn close(&self) -> Result<()> {
-        self.memory.close()
     }
 
     fn fatal(&self) -> Option<Error> {
@@ -129,7 +120,7 @@ impl KvsEngine for Switched {
 #[test]
 fn a_poisoned_engine_returns_an_error_and_stops_the_server() {
     for strategy in PoolStrategy::ALL {
-        let server = Embedded::start(Switched::default(), *strategy);
+        let server = Embedded::start(Doubled(Switched::default()), *strategy);
         let mut client = Wire::connect(server.addr);
         let _idle = Wire::connect(server.addr);
         let began = Instant::now();
@@ -145,7 +136,7 @@ fn a_poisoned_engine_returns_an_error_and_stops_the_server() {
 #[test]
 fn a_background_failure_of_the_engine_stops_the_server() {
     let engine = Switched::default();
-    let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
+    let server = Embedded::start(Doubled(engine.clone()), PoolStrategy::Inline);
     engine.poisoned.store(true, Ordering::SeqCst);
     assert!(matches!(server.wait(), Err(ServerError::Engine(Error::Poisoned { .. }))));
 }
@@ -153,7 +144,7 @@ fn a_background_failure_of_the_engine_stops_the_server() {
 #[test]
 fn a_panic_fails_only_its_own_request() {
     for strategy in PoolStrategy::ALL {
-        let server = Embedded::start(Switched::default(), *strategy);
+        let server = Embedded::start(Doubled(Switched::default()), *strategy);
         let mut client = Wire::connect(server.addr);
         client.send(
             "{\"set\":{\"key\":\"a\",\"value\":\"1\"}}\n{\"set\":{\"key\":\"panic\",\"value\":\"v\"},\"id\":2}\n\
@@ -226,7 +217,8 @@ fn a_disk_failure_during_shutdown_is_recorded() {
 #[test]
 fn a_write_does_not_wait_for_the_scan_behind_it() {
     for strategy in PoolStrategy::ALL {
-        let server = Embedded::start(Switched { uncommitted: Some(Arc::default()), ..Switched::default() }, *strategy);
+        let server =
+            Embedded::start(Doubled(Switched { uncommitted: Some(Arc::default()), ..Switched::default() }), *strategy);
         let mut client = Wire::connect(server.addr);
         for round in 0..40 {
             client.send("{\"set\":{\"key\":\"before\",\"value\":\"v\"}}\n{\"scan\":{\"prefix\":\"other\"}}\n");
@@ -277,7 +269,7 @@ fn writes_of_many_connections_share_fsyncs_with_every_strategy() {
 fn responses_keep_request_order_when_the_engine_completes_out_of_order() {
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
-        let server = Embedded::start(engine.clone(), *strategy);
+        let server = Embedded::start(Doubled(engine.clone()), *strategy);
         let mut client = Wire::connect(server.addr);
         // The engine holds the sets (even ids) and completes them in reverse order. It completes the gets (odd ids) at
         // once.
@@ -306,7 +298,7 @@ fn pending_requests_per_connection_are_limited() {
     const SETS: usize = 3_000;
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
-        let server = Embedded::start(engine.clone(), *strategy);
+        let server = Embedded::start(Doubled(engine.clone()), *strategy);
         let mut client = Wire::connect(server.addr);
         let mut sending = client.stream.try_clone().unwrap();
         // Send from another thread: the server stops reading at the limit, so the write may block until the test
@@ -329,7 +321,7 @@ fn pending_requests_per_connection_are_limited() {
 #[test]
 fn shutdown_waits_for_pending_responses() {
     let engine = Switched::holding();
-    let server = Embedded::start(engine.clone(), PoolStrategy::SharedQueue);
+    let server = Embedded::start(Doubled(engine.clone()), PoolStrategy::SharedQueue);
     let mut client = Wire::connect(server.addr);
     client.send("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n".repeat(50));
     until("the engine has all requests", || (engine.held() == 50).then_some(()));
@@ -360,7 +352,7 @@ const LONGEST_WAIT: &str = "kvs_request_longest_wait_seconds";
 fn a_hanging_request_shows_in_the_longest_wait_metric() {
     for strategy in PoolStrategy::ALL {
         let engine = Switched::holding();
-        let server = Embedded::start(engine.clone(), *strategy);
+        let server = Embedded::start(Doubled(engine.clone()), *strategy);
         let mut client = Wire::connect(server.addr);
         client.send("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n");
         let first = until("the request is pending", || Some(figure(&server, LONGEST_WAIT)).filter(|wait| *wait > 0.0));
@@ -420,7 +412,7 @@ fn a_hanging_disk_does_not_block_probes_or_metrics() {
 fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
     let meeting = Arc::new(Barrier::new(2));
     let engine = Switched { clears: Some(Arc::clone(&meeting)), ..Switched::default() };
-    let server = Embedded::start(engine, PoolStrategy::SharedQueue);
+    let server = Embedded::start(Doubled(engine), PoolStrategy::SharedQueue);
     let mut client = Wire::connect(server.addr);
     client.send("{\"clear\":{}}\n");
     meeting.wait();
@@ -556,7 +548,7 @@ fn a_corrupt_record_returns_an_error_and_other_keys_are_served() {
 #[test]
 fn a_closed_store_returns_shutting_down() {
     let engine = MemoryEngine::new();
-    let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
+    let server = Embedded::start(Doubled(engine.clone()), PoolStrategy::Inline);
     engine.close().unwrap();
     let response = Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);
     assert_documented(&response, ErrorCode::ShuttingDown);
@@ -567,7 +559,7 @@ fn a_closed_store_returns_shutting_down() {
 fn slow_reads_do_not_delay_a_commit() {
     /// An engine that holds sets until the server requests a commit. Each get takes one millisecond.
     #[derive(Clone, Default)]
-    struct Coalescing(Arc<Mutex<Calls>>);
+    struct Coalescing(Arc<Mutex<Calls>>, MemoryEngine);
     #[derive(Default)]
     struct Calls {
         waiting: Vec<Completion>,
@@ -575,8 +567,10 @@ fn slow_reads_do_not_delay_a_commit() {
         gets: usize,
         most_gets: usize,
     }
-    impl KvsEngine for Coalescing {
-        const NAME: &'static str = "gathers";
+    impl Double for Coalescing {
+        fn inner(&self) -> &dyn Backend {
+            &self.1
+        }
         fn submit(&self, operation: Operation, completion: Completion) {
             assert!(matches!(operation, Operation::Get { .. }), "{operation:?}");
             std::thread::sleep(Duration::from_millis(1));
@@ -586,7 +580,7 @@ fn slow_reads_do_not_delay_a_commit() {
             drop(calls);
             completion.complete(Ok(Outcome::Value(None)));
         }
-        fn enqueue(&self, _operation: Operation, completion: Completion) {
+        fn enqueue_operation(&self, _operation: Operation, completion: Completion) {
             self.0.lock().unwrap().waiting.push(completion);
         }
         fn kick(&self) {
@@ -596,24 +590,9 @@ fn slow_reads_do_not_delay_a_commit() {
             drop(calls);
             waiting.into_iter().for_each(|completion| completion.complete(Ok(Outcome::Done)));
         }
-        fn scan(&self, _scan: &Scan) -> Result<Page> {
-            Err(Error::Closed)
-        }
-        fn stats(&self) -> Stats {
-            Stats::default()
-        }
-        fn flush(&self) -> Result<()> {
-            Ok(())
-        }
-        fn close(&self) -> Result<()> {
-            Ok(())
-        }
-        fn fatal(&self) -> Option<Error> {
-            None
-        }
     }
     let engine = Coalescing::default();
-    let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
+    let server = Embedded::start(Doubled(engine.clone()), PoolStrategy::Inline);
     let mut client = Wire::connect(server.addr);
     let set = "{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n";
     client.send(set.to_owned() + &"{\"get\":{\"key\":\"cold\"}}\n".repeat(31));
@@ -626,33 +605,10 @@ fn slow_reads_do_not_delay_a_commit() {
 #[test]
 fn a_full_pool_eventually_returns_busy_and_keeps_the_connection() {
     // Gets block the only worker while the gate is locked. The queue has room for 4,096 jobs, one per connection.
-    #[derive(Clone)]
-    struct Gated(MemoryEngine, Arc<Mutex<()>>);
-    impl KvsEngine for Gated {
-        const NAME: &'static str = "gated";
-        fn submit(&self, operation: Operation, completion: Completion) {
-            drop(self.1.lock());
-            self.0.submit(operation, completion);
-        }
-        fn scan(&self, scan: &Scan) -> Result<Page> {
-            self.0.scan(scan)
-        }
-        fn stats(&self) -> Stats {
-            Stats::default()
-        }
-        fn flush(&self) -> Result<()> {
-            Ok(())
-        }
-        fn close(&self) -> Result<()> {
-            Ok(())
-        }
-        fn fatal(&self) -> Option<Error> {
-            None
-        }
-    }
     let gate = Arc::new(Mutex::new(()));
     let shut = gate.lock().unwrap();
-    let engine = Gated(MemoryEngine::new(), Arc::clone(&gate));
+    let awaited = Arc::clone(&gate);
+    let engine = BeforeEach::engine(move |_| drop(awaited.lock()));
     let config = ServerConfig { pool: Some(PoolStrategy::SharedQueue), threads: Some(1), ..ServerConfig::default() };
     let server = Embedded::start_with(engine, config);
     let mut clients: Vec<Wire> = (0..4096 + 20).map(|_| Wire::connect(server.addr)).collect();

@@ -90,9 +90,9 @@ fn a_scan_in_pages_finds_every_entry_once() {
         let (mut found, mut cursor) = (BTreeSet::new(), None);
         loop {
             let prefix = b"key-1".to_vec();
-            let verb = Verb::Scan { prefix, cursor, limit: Some(100), values: true, numbered: false };
+            let verb = Verb::Scan { prefix, cursor, limit: Some(100), values: true };
             let mut line = Vec::new();
-            Request { verb, id: Some(RequestId::Number(1)) }.encode(&mut line);
+            Request { id: Some(RequestId::Number(1)), ..verb.into() }.encode(&mut line);
             client.send(&line);
             let Answer::Page(page) = next_result(&mut client) else { panic!("no page") };
             assert!(page.entries.len() <= 100);
@@ -124,8 +124,8 @@ fn every_verb_is_served_and_has_its_own_metric_label() {
             VerbName::Batch => "[]",
             VerbName::Auth => r#"{"token":"canary-token"}"#,
             VerbName::Ping | VerbName::Scan | VerbName::Count | VerbName::Clear | VerbName::Info => "{}",
-            // A backup sends many responses, so `streamed_backup.rs` tests it separately.
-            VerbName::Backup => continue,
+            // These stream their responses or concern a group, and have tests of their own.
+            VerbName::Backup | VerbName::Watch | VerbName::Log | VerbName::Forfeit | VerbName::Compact => continue,
         };
         let line = client.ask(&format!("{{\"{name}\":{body}}}"));
         assert!(!line.contains("unknown_verb") && !line.contains("canary"), "{name}: {line}");

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{KvStore, KvsEngine, Operation, Options};
+use kvs_engine::{Backend, KvStore, KvsEngine, Operation, Options};
 use kvs_protocol::config::{LimitsConfig, ServerConfig};
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, Settings, Stop};
@@ -46,11 +46,7 @@ impl Slow {
         })
     }
 
-    fn serve<E: KvsEngine>(
-        pool: PoolStrategy,
-        threads: u32,
-        open: impl FnOnce(&Server) -> (E, Arc<AtomicU64>),
-    ) -> Self {
+    fn serve<E: Backend>(pool: PoolStrategy, threads: u32, open: impl FnOnce(&Server) -> (E, Arc<AtomicU64>)) -> Self {
         let free = Some(([127, 0, 0, 1], 0).into());
         let limits = Some(LimitsConfig { slow_request_ms: Some(20), ..LimitsConfig::default() });
         let config = ServerConfig {
@@ -155,7 +151,7 @@ fn queue_time_and_execution_time_are_reported_separately() {
         let sleeps = Arc::new(AtomicBool::new(true));
         let asleep = Arc::clone(&sleeps);
         // A get of the key `sleep` blocks until the test releases it.
-        let engine = BeforeEach::new(move |operation| {
+        let engine = BeforeEach::engine(move |operation| {
             if matches!(operation, Operation::Get { key } if key == b"sleep") {
                 while asleep.load(Ordering::SeqCst) {
                     std::thread::sleep(Duration::from_millis(1));

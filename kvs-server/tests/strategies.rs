@@ -6,7 +6,7 @@ use crate::support;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use kvs_engine::{KvStore, KvsEngine, MemoryEngine};
+use kvs_engine::{Backend, KvStore, KvsEngine, MemoryEngine};
 use kvs_protocol::names::PoolStrategy;
 use kvs_testing::sized;
 use support::{Embedded, Wire, code_of};
@@ -30,7 +30,7 @@ macro_rules! stories {
 }
 
 /// Starts one server per strategy, one after the other, each with an engine from `open`.
-fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, scenario: fn(&Embedded, &str)) {
+fn each_strategy<E: Backend>(open: impl Fn() -> E, scenario: fn(&Embedded, &str)) {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(open(), *strategy);
         scenario(&server, strategy.as_str());

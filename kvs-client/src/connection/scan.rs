@@ -77,7 +77,7 @@ impl Scan {
     async fn read_page(&mut self, session: &mut Router, limit: u64) -> Result<Vec<Entry>, Error> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX).clamp(1, MAX_PAGE_ENTRIES);
         let (prefix, cursor) = (self.prefix.clone(), self.cursor.clone());
-        let verb = Verb::Scan { prefix, cursor, limit: Some(limit), values: self.values, numbered: false };
+        let verb = Verb::Scan { prefix, cursor, limit: Some(limit), values: self.values };
         let session = session.shard(self.place.map_or(0, |(_, shard)| shard))?;
         let Answer::Page(Page { entries, cursor }) = session.call_in(self.database, verb).await? else {
             return Err(session.unexpected("scan"));

@@ -203,7 +203,7 @@ impl Session {
 
     /// A request with the id that this session gives its requests.
     pub(super) fn request(&self, verb: Verb) -> Request {
-        Request { verb, id: self.request_id.clone() }
+        Request { id: self.request_id.clone(), ..verb.into() }
     }
 
     /// Sends a request and waits for its response. Retries if that is safe and useful.
@@ -304,7 +304,7 @@ impl Session {
                 let result = match response.body {
                     _ if refusal.is_some() => continue,
                     Ok(result) => Ok(result),
-                    Err(WireError { code: ErrorCode::Other, ref message })
+                    Err(WireError { code: ErrorCode::Other, ref message, .. })
                         if let Some(moved) = Moved::parse(message) =>
                     {
                         Err(moved)

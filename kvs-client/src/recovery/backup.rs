@@ -113,7 +113,7 @@ async fn download_with_retries(session: &mut Session, location: &Location) -> Re
 /// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
 async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
     match download_one(session, location).await {
-        Err(Error::Refused { error, .. }) if Refusal::of(&error.message) == Some(Refusal::NeedsShard) => {
+        Err(Error::Refused { error, .. }) if error.refusal == Some(Refusal::NeedsShard) => {
             shards::download(session, location).await
         }
         report => report,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_protocol::compact::{CompactRequest, CompactState, SECTION};
-use kvs_protocol::{Answer, ErrorCode, WireError};
+use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use serde_json::{Value, json};
 
 use super::status::format::size;
@@ -133,7 +133,7 @@ async fn ask(session: &mut Session, request: &CompactRequest) -> Result<BTreeMap
     let mut connection = session.take_connection().await?;
     let (place, limit) = (connection.place.clone(), session.timeout);
     let exchange = async {
-        connection.sender.send_compact(request).await?;
+        connection.sender.send_now(&Verb::Compact(Box::new(request.clone())).into()).await?;
         connection.receiver.receive().await
     };
     let Ok(response) = tokio::time::timeout(limit, exchange).await else {

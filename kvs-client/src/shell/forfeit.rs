@@ -2,7 +2,7 @@
 //!
 //! Invariant: nothing changes without `--yes`, or if the shard has a record of its slots.
 
-use kvs_protocol::maintenance::Maintenance;
+use kvs_protocol::Verb;
 use serde_json::json;
 
 use crate::arguments::ForfeitFlags;
@@ -30,7 +30,7 @@ pub(crate) async fn run(first: &mut Session, flags: &ForfeitFlags, output: Outpu
     let mut connection = session.take_connection().await?;
     let place = connection.place.clone();
     let failed = |error| broken(place.clone(), &error, "run the command again");
-    connection.sender.send_maintenance(&Maintenance::Forfeit {}).await.map_err(|error| failed(error.into()))?;
+    connection.sender.send_now(&Verb::Forfeit.into()).await.map_err(|error| failed(error.into()))?;
     let response = connection.receiver.receive().await.map_err(failed)?;
     response.body.map_err(|error| Error::Refused { place: place.clone(), error })?;
     let mut retry = Retry::new(session.timeout);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use kvs_protocol::watch::{HEARTBEAT, Watch, WatchLine};
-use kvs_protocol::{ClientError, ErrorCode, WireError};
+use kvs_protocol::{ClientError, ErrorCode, Verb, WireError};
 
 use crate::arguments::WatchFlags;
 use crate::connection::retry::Retry;
@@ -25,7 +25,7 @@ const SILENCE_LIMIT: Duration = HEARTBEAT.saturating_mul(3);
 
 /// Prints changes until `--count` is reached, or the watch can't continue.
 pub(crate) async fn run(session: &mut Router, flags: WatchFlags, output: Output) -> Result<(), Error> {
-    let watch = Watch { prefix: flags.prefix.into_vec(), after: flags.after, database: session.database, id: None };
+    let watch = Watch { prefix: flags.prefix.into_vec(), after: flags.after };
     let mut printer = Printer { positions: Vec::new(), left: flags.count.unwrap_or(u64::MAX), output };
     if session.map().is_none() && !watch.after.as_ref().is_some_and(|after| after.contains('=')) {
         let mut feed = Feed::new(session.split_off(), watch.clone());
@@ -168,7 +168,8 @@ impl Feed {
             Some(connection) => connection,
             None => {
                 let mut new = self.session.take_connection().await?;
-                new.sender.send_watch(&self.watch).await.map_err(|cause| explained(&new.place, cause.into()))?;
+                let request = Verb::Watch(Box::new(self.watch.clone())).into();
+                new.sender.send_now(&request).await.map_err(|cause| explained(&new.place, cause.into()))?;
                 new
             }
         };

@@ -1,6 +1,6 @@
 //! Converts the results of the engine to the answers of the JSON protocol.
 
-use kvs_engine::{Clock, Error, Outcome, Result, WRONG_TYPE};
+use kvs_engine::{Clock, Error, Outcome, Result};
 use kvs_protocol::{Action, Answer, Change, ErrorCode, Expected, TimeLeft, Verb, WireError};
 
 use crate::errors::wire_error;
@@ -47,7 +47,7 @@ impl Shape {
     /// Drops the rest of a result, so that an unused value takes no memory while the response waits.
     #[inline]
     pub fn apply(self, result: Result<Outcome>) -> Result<Outcome> {
-        if self == Self::Exists && result == Err(WRONG_TYPE) {
+        if self == Self::Exists && matches!(result, Err(Error::WrongType)) {
             return Ok(Outcome::Stored(true));
         }
         match (self, result?) {
@@ -67,9 +67,9 @@ impl Shape {
 /// # Errors
 /// The error of the result.
 pub fn answer_of(result: Result<Outcome>) -> std::result::Result<Answer, WireError> {
-    let for_client = |error: Error| match error == WRONG_TYPE {
-        true => WireError::new(ErrorCode::WrongValue, HOLDS_COLLECTION),
-        false => wire_error(&error),
+    let for_client = |error: Error| match error {
+        Error::WrongType => WireError::new(ErrorCode::WrongValue, HOLDS_COLLECTION),
+        error => wire_error(&error),
     };
     Ok(match result.map_err(for_client)? {
         Outcome::Value(Some(value)) => Answer::Bytes(value),
@@ -81,6 +81,7 @@ pub fn answer_of(result: Result<Outcome>) -> std::result::Result<Answer, WireErr
             let clock = Clock::default();
             TimeLeft { at_ms: at_ms.saturating_sub(clock.lead_ms()), left_ms: at_ms.saturating_sub(clock.now()) }
         })),
-        Outcome::All(results) => Answer::All(results.into_iter().map(answer_of).collect()),
+        // All conditions of a batch were met.
+        Outcome::All(_) => Answer::Bool(true),
     })
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariant: relative expiry times become absolute here, so the engine stores only absolute times.
 
-use kvs_engine::{Clock, Condition, Mutation, Operation};
-use kvs_protocol::{Action, Change, Expected, Expiry, ExpiryCondition, Update, Verb};
+use kvs_engine::{Clock, Condition, ExpiryCondition, Mutation, Operation};
+use kvs_protocol::{Action, Change, Expected, Expiry, Update, Verb};
 
 /// The operation for a request; `None` for requests without specific keys, such as `scan`.
 #[inline]
@@ -19,28 +19,8 @@ pub fn operation_of(verb: Verb) -> Option<Operation> {
         Verb::Remove { key } => Operation::Remove { key },
         Verb::Batch(changes) => batch(changes),
         Verb::Update(change) => update(*change),
-        Verb::Transaction { conditions, verbs, watched: is_exec } => transaction(conditions, verbs, !is_exec)?,
         _ => return None,
     })
-}
-
-/// Builds the operation for a transaction; `None` if one of the requests is not allowed in a transaction.
-fn transaction(conditions: Vec<(Vec<u8>, Expected)>, verbs: Vec<Verb>, stops_at_error: bool) -> Option<Operation> {
-    let conditions = conditions.into_iter().map(|(key, condition)| (key, expected(condition))).collect();
-    let operations = verbs.into_iter().map(step).collect::<Option<_>>()?;
-    Some(Operation::Transaction { conditions, operations, stops_at_error })
-}
-
-/// One step of a transaction; `None` if the request is not allowed in a transaction.
-fn step(verb: Verb) -> Option<Operation> {
-    match verb {
-        // Express `exists` as a no-op update, which reports whether the key exists without returning the value.
-        Verb::Exists { key } => {
-            let action = Action::Expire { expiry: Expiry::Keep, condition: ExpiryCondition::Always };
-            Some(update(Update { key, condition: Expected::Anything, action }))
-        }
-        verb => operation_of(verb),
-    }
 }
 
 /// Builds the operation for a batch. If any change has a condition or an expiry, the operation is a transaction.
@@ -79,10 +59,8 @@ fn update(Update { key, condition, action }: Update) -> Operation {
         Action::Set { value, expiry } => kvs_engine::Action::Set { value, expiry: expiry_of(expiry) },
         Action::Remove => kvs_engine::Action::Remove,
         Action::Add { by } => kvs_engine::Action::Add { by },
-        Action::AddDecimal { by } => kvs_engine::Action::AddDecimal { by },
-        Action::Append { value } => kvs_engine::Action::Append { value },
-        Action::Expire { expiry, condition } => {
-            kvs_engine::Action::Expire { expiry: expiry_of(expiry), condition: expiry_condition(condition) }
+        Action::Expire { expiry } => {
+            kvs_engine::Action::Expire { expiry: expiry_of(expiry), condition: ExpiryCondition::Always }
         }
         Action::ReadExpiry => kvs_engine::Action::ReadExpiry,
     };
@@ -101,21 +79,8 @@ fn expected(condition: Expected) -> kvs_engine::Expected {
 fn expiry_of(expiry: Expiry) -> kvs_engine::Expiry {
     match expiry {
         Expiry::Never => kvs_engine::Expiry::Never,
-        Expiry::Keep => kvs_engine::Expiry::Keep,
         Expiry::At(time) => kvs_engine::Expiry::At(time.saturating_add(Clock::default().lead_ms())),
         Expiry::After(time) => kvs_engine::Expiry::At(Clock::default().now().saturating_add(time)),
-        Expiry::Later(time) => kvs_engine::Expiry::Later(time),
-    }
-}
-
-const fn expiry_condition(condition: ExpiryCondition) -> kvs_engine::ExpiryCondition {
-    match condition {
-        ExpiryCondition::Always => kvs_engine::ExpiryCondition::Always,
-        ExpiryCondition::Missing => kvs_engine::ExpiryCondition::Missing,
-        ExpiryCondition::Present => kvs_engine::ExpiryCondition::Present,
-        ExpiryCondition::Later => kvs_engine::ExpiryCondition::Later,
-        ExpiryCondition::Earlier => kvs_engine::ExpiryCondition::Earlier,
-        ExpiryCondition::PresentAndEarlier => kvs_engine::ExpiryCondition::PresentAndEarlier,
     }
 }
 

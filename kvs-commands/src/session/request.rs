@@ -5,11 +5,10 @@ use std::borrow::Cow;
 use kvs_engine::database::split;
 use kvs_protocol::Verb;
 use kvs_protocol::names::Role;
-use kvs_protocol::watch::Watch;
 
 use crate::command::Command;
 use crate::host::Host;
-use crate::json::{WATCH, row_of};
+use crate::json::row_of;
 use crate::label::Label;
 use crate::lua::Scripts;
 use crate::replies::Format;
@@ -26,8 +25,6 @@ pub enum Request {
     /// A request in JSON, or one of the most frequent commands. Its keys are stored keys. The number is the database
     /// of a request about all keys.
     Verb(Verb, u8),
-    /// The JSON request `watch`.
-    Watch(Box<Watch>),
     /// Any other command.
     Command(Command),
     /// `EXEC`, with the commands of its transaction.
@@ -69,7 +66,6 @@ impl Request {
     pub fn label(&self) -> (Label, u32) {
         match self {
             Self::Verb(verb, _) => (row_of(verb).label, 1),
-            Self::Watch(_) => (WATCH.label, 1),
             Self::Command(command) if command.row.is_per_key => {
                 (command.row.label, command.keys().len().try_into().unwrap_or(u32::MAX))
             }
@@ -86,7 +82,6 @@ impl Request {
     pub fn role(&self) -> Option<Role> {
         match self {
             Self::Verb(verb, _) => row_of(verb).role(),
-            Self::Watch(_) => WATCH.role(),
             Self::Command(command) => command.row.role(),
             Self::Transaction(commands) => {
                 commands.iter().filter_map(|command| command.row.role()).max_by_key(|role| *role == Role::Write)
@@ -110,10 +105,10 @@ impl Request {
     pub fn scope(&self) -> Scope {
         match self {
             Self::Verb(Verb::Ping | Verb::Auth { .. } | Verb::Info { .. }, _) => Scope::NOTHING,
-            Self::Verb(Verb::Backup, _) => Scope::DATABASES,
+            Self::Verb(Verb::Backup | Verb::Log(_) | Verb::Compact(_), _) => Scope::DATABASES,
+            Self::Verb(Verb::Forfeit, _) => Scope::ALL,
             Self::Verb(Verb::Clear { .. }, database) => Scope::database(*database).and(Scope::FLUSH),
             Self::Verb(_, database) => Scope::database(self.key_of_verb().map_or(*database, |key| split(key).0)),
-            Self::Watch(watch) => Scope::database(watch.database),
             _ => self.commands().iter().map(Command::scope).fold(Scope::NOTHING, Scope::and),
         }
     }
@@ -126,7 +121,7 @@ impl Request {
             Self::Verb(verb, _) => row_of(verb).is_write(),
             Self::Command(command) => command.row.is_write(),
             Self::Transaction(commands) => commands.iter().any(|command| command.row.is_write()),
-            Self::Watch(_) | Self::Queued | Self::Refused(_) => false,
+            Self::Queued | Self::Refused(_) => false,
         }
     }
 
@@ -137,7 +132,7 @@ impl Request {
         match self {
             Self::Verb(verb, _) => row_of(verb).pace == Pace::AllKeys,
             Self::Command(command) => command.is_slow(is_replicated),
-            Self::Watch(_) | Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
+            Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
         }
     }
 
@@ -147,7 +142,7 @@ impl Request {
     #[inline]
     #[must_use]
     pub fn is_barrier(&self) -> bool {
-        matches!(self, Self::Verb(Verb::Backup, _) | Self::Watch(_))
+        matches!(self, Self::Verb(Verb::Backup | Verb::Watch(_) | Verb::Log(_) | Verb::Forfeit | Verb::Compact(_), _))
             || matches!(self.control(), Some(Control::Hello | Control::Tracking))
             || self.blocking().is_some()
             || self.asks_members()
@@ -276,7 +271,7 @@ impl Request {
             Self::Command(command) => command.run(host),
             Self::Queued => Ok(Value::status("QUEUED")),
             Self::Refused(failure) => Err(failure),
-            Self::Verb(..) | Self::Watch(_) | Self::Transaction(_) => unreachable!("the engine runs this request"),
+            Self::Verb(..) | Self::Transaction(_) => unreachable!("the engine runs this request"),
         }
     }
 
@@ -286,7 +281,6 @@ impl Request {
         match self {
             Self::Command(command) => command.held_bytes(),
             Self::Transaction(commands) => commands.iter().map(|it| size_of::<Command>() + it.held_bytes()).sum(),
-            Self::Watch(watch) => watch.prefix.len(),
             Self::Refused(failure) => failure.text.len(),
             Self::Verb(..) | Self::Queued => 0,
         }

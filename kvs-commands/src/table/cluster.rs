@@ -1,6 +1,5 @@
 //! Implements `CLUSTER`, from which cluster clients learn where to send their commands.
 
-use kvs_protocol::refusal::cluster_down;
 use kvs_protocol::shards::{SLOTS, Slots, slot_of, split_address};
 
 use crate::args::Args;
@@ -78,7 +77,7 @@ impl Cluster {
     /// would accept a map without slots.
     fn routes(self) -> Result<Vec<Node>> {
         if self.nodes.iter().all(|node| node.slots.is_empty()) {
-            return Err(Failure::new(cluster_down::NO_MAP));
+            return Err(Failure::new("CLUSTERDOWN this shard has no map of the slots; ask another shard"));
         }
         Ok(self.nodes)
     }

@@ -3,7 +3,7 @@
 #![cfg_attr(not(fuzzing), expect(unreachable_pub, reason = "only the build for fuzzers exports it"))]
 
 use kvs_engine::database::split;
-use kvs_engine::{Kind, KvsEngine, PlainSet, Scan};
+use kvs_engine::{Action, Backend, Expected, Expiry, Kind, KvsEngine, Operation, PlainSet, Scan};
 use kvs_protocol::resp::{ProtocolError, Splitter, Words};
 
 use super::connection::{Connection, Route};
@@ -46,7 +46,7 @@ pub fn check_session(input: &[u8]) -> bool {
 /// # Errors
 /// The error of the engine.
 #[cfg(fuzzing)]
-pub fn push(engine: &impl KvsEngine, stored: &[u8]) -> kvs_engine::Result<kvs_engine::Outcome> {
+pub fn push(engine: &impl Backend, stored: &[u8]) -> kvs_engine::Result<kvs_engine::Outcome> {
     let (database, key) = split(stored);
     let command = Command::new(table::named("rpush"), database, &[b"rpush", key, &[b'e'; 1000]]);
     let batch = crate::Batch::of_command(command, kvs_protocol::resp::Version::Two, std::sync::Arc::default());
@@ -98,7 +98,10 @@ impl Run {
         }
         let (PlainSet { key, value, lifetime_ms }, end) = session.leading_sets(input).0.next()?;
         match lifetime_ms {
-            Some(time) => engine.set_until(key, value, clock.now() + time.get()).ok()?,
+            Some(time) => {
+                let action = Action::Set { value: value.to_vec(), expiry: Expiry::At(clock.now() + time.get()) };
+                engine.execute(Operation::Update { key: key.to_vec(), condition: Expected::Anything, action }).ok()?;
+            }
             None => engine.set(key, value).ok()?,
         }
         self.out.extend_from_slice(b"+OK\r\n");

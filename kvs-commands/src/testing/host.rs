@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 
 use kvs_engine::database::{DATABASES, DatabaseStats};
 use kvs_engine::feed::{Event, Listener, Subscriptions};
-use kvs_engine::{Clock, Completion, Kind, KvsEngine, Listing, MemoryEngine, Outcome, Program as _, Scan};
+use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Scan, Work};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
 use crate::{
@@ -71,9 +71,9 @@ impl Store {
     }
 }
 
-pub(crate) fn run_batch(engine: &impl KvsEngine, batch: Batch) -> kvs_engine::Result<Outcome> {
+pub(crate) fn run_batch(engine: &impl Backend, batch: Batch) -> kvs_engine::Result<Outcome> {
     let (sender, result) = mpsc::channel();
-    engine.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
+    engine.enqueue(Work::Program(Box::new(batch)), Completion::call(move |result| drop(sender.send(result))));
     engine.kick();
     result.recv().expect("the engine completes every batch")
 }

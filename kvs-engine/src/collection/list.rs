@@ -45,7 +45,7 @@ impl<'a, 's> List<'a, 's> {
     pub fn set(&mut self, index: u64, value: &[u8]) -> Result<()> {
         self.0.check_length(value)?;
         if index >= self.len() {
-            return Err(Error::WrongValue { reason: "index out of range" });
+            return Err(Error::wrong_value("index out of range"));
         }
         let old = self.0.tree(Order::Position)?.element(index)?;
         if self.0.pages.is_equal(old.entry().name, value)? {

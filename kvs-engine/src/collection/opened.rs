@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::execution::draft::btree::Tree;
 use crate::execution::draft::btree::order::Order;
 use crate::execution::draft::btree::pages::Pages;
@@ -134,7 +134,7 @@ impl<'a, 's> Opened<'a, 's> {
             let own_bytes = result_bytes(entry);
             bytes = bytes.saturating_add(own_bytes);
             if !elements.is_empty() {
-                check("result", bytes, MAX_RESULT_BYTES)?;
+                check(Measure::Result, bytes, MAX_RESULT_BYTES)?;
             }
             let items = usize::from(entry.name.is_some()) + usize::from(entry.value.is_some());
             pages.draft.count_result(own_bytes + items * ITEM_MEMORY_BYTES)?;

@@ -87,7 +87,7 @@ impl<'a, 's> SortedSet<'a, 's> {
         let Some(score) = chosen.filter(|_| chosen != old) else { return Ok([old, chosen]) };
         self.0.check_length(member)?;
         if score.is_nan() {
-            return Err(Error::WrongValue { reason: "resulting score is not a number (NaN)" });
+            return Err(Error::wrong_value("resulting score is not a number (NaN)"));
         }
         let label = score_label(score);
         old.into_iter().try_for_each(|old| self.remove_score(member, old))?;

@@ -15,7 +15,7 @@ use crate::interface::kind::Kind;
 use crate::pages::head::entry::{Entry, Item, Parser};
 use crate::pages::head::{parse_stream_id, stream_id_label};
 
-const ID_TOO_LOW: Error = Error::WrongValue { reason: "the id is lower than the id of the last entry of the stream" };
+const ID_TOO_LOW: Error = Error::wrong_value("the id is lower than the id of the last entry of the stream");
 
 /// An id, and its fields and values in turn.
 type StreamEntry = (u128, Vec<Vec<u8>>);

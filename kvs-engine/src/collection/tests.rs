@@ -11,10 +11,10 @@ mod store;
 
 use self::store::{KEY, Store};
 use super::{Hash, List, Set, SortedSet, Stream, Sweep, copy, rename};
-use crate::error::Error;
+use crate::error::{Error, Measure};
 use crate::execution::draft::Held;
 use crate::execution::program::Program as _;
-use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::kind::Kind;
 use crate::interface::limits::DEFAULT_MAX_VALUE_BYTES;
 
 fn texts(elements: Vec<Vec<u8>>) -> Vec<String> {
@@ -147,7 +147,7 @@ fn elements_may_be_as_long_as_a_value() {
         [b'c', b'a', b'b'].into_iter().try_for_each(|last| sorted.insert(&member(last), 1.0))?;
         assert_eq!((sorted.rank(&member(b'c'))?, sorted.count_below_member(&member(b'b'), true)?), (Some(2), 2));
         let too_long = sorted.insert(&vec![0; DEFAULT_MAX_VALUE_BYTES + 1], 1.0);
-        assert!(matches!(too_long, Err(Error::TooLarge { what: "value", .. })));
+        assert!(matches!(too_long, Err(Error::TooLarge { what: Measure::Value, .. })));
         Ok(())
     });
     assert_eq!(store.keys.len(), 4, "both trees share the page of a member");
@@ -162,7 +162,7 @@ fn a_long_result_is_refused_but_a_scan_ends_early() {
     }
     store.run(|draft| {
         let mut hash = Hash::open(draft, KEY)?;
-        assert!(matches!(hash.range(0..65), Err(Error::TooLarge { what: "result", .. })));
+        assert!(matches!(hash.range(0..65), Err(Error::TooLarge { what: Measure::Result, .. })));
         let (pairs, cursor) = hash.scan(0, 100)?;
         assert!(pairs.len() < 20 && cursor != 0);
         Ok(())
@@ -179,7 +179,7 @@ fn changes_renames_and_copies_keep_the_type_and_the_expiry() {
         List::open(draft, KEY)?.insert(0, b"short")?;
         rename(draft, KEY, KEY).and(rename(draft, KEY, b"renamed")).and(copy(draft, b"renamed", b"copied"))?;
         assert_eq!(draft.get(b"copied")?.map(|held| held.expires_at), Some(Some(9)));
-        assert_eq!(Set::open(draft, b"copied").err(), Some(WRONG_TYPE));
+        assert_eq!(Set::open(draft, b"copied").err(), Some(Error::WrongType));
 
         draft.put(KEY.to_vec(), Held::new(b"text".to_vec(), None))?;
         copy(draft, KEY, b"copied").and(rename(draft, KEY, b"renamed"))

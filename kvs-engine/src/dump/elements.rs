@@ -10,13 +10,14 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::fields::{begin_line, end_line};
+use crate::backend::Backend;
 use crate::collection::{GroupPart, Hash, List, Set, SortedSet, Stream};
-use crate::engine::Store;
 use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
 use crate::execution::program::Program;
+use crate::execution::round::Work;
 use crate::interface::completion::Completion;
-use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
 use crate::pages::head::stream_id_label;
 
@@ -53,7 +54,7 @@ pub(crate) fn collection_line(draft: &mut Draft<'_>, key: &[u8], first: u64) -> 
     begin_line(&mut text, key);
     text.extend_from_slice(format!(r#","type":"{}","elements":["#, head.kind.name()).as_bytes());
     let next = match head.kind {
-        Kind::String => return Err(WRONG_TYPE),
+        Kind::String => return Err(Error::WrongType),
         Kind::Hash => {
             let mut hash = Hash::open(draft, key)?;
             let field = |field| match field {
@@ -167,9 +168,9 @@ fn score_text(score: f64) -> String {
 }
 
 /// Like [`collection_line`], for a key of an engine.
-pub(super) fn read_line(engine: &dyn Store, key: &[u8], first: u64) -> Result<Option<Line>> {
+pub(super) fn read_line(engine: &dyn Backend, key: &[u8], first: u64) -> Result<Option<Line>> {
     let (completion, waiter) = Completion::awaited();
-    engine.run(Box::new(ReadLine { key: key.to_vec(), first }), completion);
+    engine.enqueue(Work::Program(Box::new(ReadLine { key: key.to_vec(), first })), completion);
     engine.kick();
     let Outcome::All(results) = waiter.wait()? else { return Ok(None) };
     let mut results = results.into_iter();

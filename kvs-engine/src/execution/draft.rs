@@ -43,12 +43,12 @@ pub use trees::Writing;
 use trees::{Trees, Unread};
 use upkeep::Upkeep;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
 use crate::execution::flushes::{DraftFlushes, Flushes};
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::interface::database::{DatabaseStats, SampledKey, belongs_to, is_internal, split};
-use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::kind::Kind;
 use crate::interface::limits::{Limits, ProgramLimits, check};
 use crate::interface::reserve_share::ReserveShare;
 use crate::interface::text::added_bytes;
@@ -277,7 +277,7 @@ impl<'a> Draft<'a> {
     /// Counts the memory of an element before it is loaded.
     pub(crate) fn count_result(&mut self, bytes: usize) -> Result<()> {
         self.request.result_bytes = self.request.result_bytes.saturating_add(bytes);
-        check("reply in memory", self.request.result_bytes, self.request.limits.result_bytes)
+        check(Measure::ReplyInMemory, self.request.result_bytes, self.request.limits.result_bytes)
     }
 
     /// The time of the request, in milliseconds since 1970.
@@ -363,7 +363,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Rc<Collection>>> {
         let parse = |held: &Held| match held.client_kind() == kind {
             true => Collection::parse_start(held).map(Rc::new),
-            false => Err(WRONG_TYPE),
+            false => Err(Error::WrongType),
         };
         let collection = match self.changes.get(key) {
             Some(None) => return Ok(None),
@@ -379,7 +379,7 @@ impl<'a> Draft<'a> {
                 collection
             }
         };
-        if collection.kind == kind { Ok(Some(collection)) } else { Err(WRONG_TYPE) }
+        if collection.kind == kind { Ok(Some(collection)) } else { Err(Error::WrongType) }
     }
 
     /// Prepares for reading the [nodes](Self::node) of the collection with this key.
@@ -505,8 +505,11 @@ impl<'a> Draft<'a> {
     /// [`Error::TooLarge`]. The draft's changes are then never stored.
     pub fn check_size(&mut self) -> Result<()> {
         let limit_bytes = self.request.limits.change_bytes.max(self.limits.key_bytes + self.limits.value_bytes);
-        let checked =
-            check("batch", self.without_paging(self.changes.request_bytes()) + self.request.message_bytes, limit_bytes);
+        let checked = check(
+            Measure::Batch,
+            self.without_paging(self.changes.request_bytes()) + self.request.message_bytes,
+            limit_bytes,
+        );
         checked.inspect_err(|error| self.request.failure = Some(error.clone()))?;
         self.check_memory(&self.footprint())
     }
@@ -847,7 +850,7 @@ mod tests {
         let action = Action::Expire { expiry: Expiry::At(9), condition: ExpiryCondition::Always };
         let expire = |key| Operation::Update { key, condition: Expected::Anything, action: action.clone() };
         let result = draft.apply(Operation::all(too_many_keys().map(expire)));
-        assert!(matches!(result, Err(Error::TooLarge { what: "batch", .. })), "{result:?}");
+        assert!(matches!(result, Err(Error::TooLarge { what: Measure::Batch, .. })), "{result:?}");
         assert!(draft.finish().unwrap().changes.is_empty());
     }
 
@@ -858,7 +861,7 @@ mod tests {
         for key in too_many_keys() {
             let _ = draft.atomically(|draft| draft.put(key, long_values(b"", true)?.unwrap()));
         }
-        assert!(matches!(draft.finish(), Err(Error::TooLarge { what: "batch", .. })));
+        assert!(matches!(draft.finish(), Err(Error::TooLarge { what: Measure::Batch, .. })));
 
         let mut draft = Draft::new(&mut source, Limits::default(), 1);
         assert!(draft.remove(b"key").unwrap() && draft.atomically(|draft| draft.get(b"damaged")).is_err());

@@ -88,7 +88,7 @@ impl Listings {
         }
     }
 
-    /// Implements [`KvsEngine::list_at_once`](crate::KvsEngine::list_at_once), but does not wait until the noted writes
+    /// Implements [`Backend::list_at_once`](crate::Backend::list_at_once), but does not wait until the noted writes
     /// are durable. `read_page` scans the listing's database.
     pub(crate) fn list(
         &self,

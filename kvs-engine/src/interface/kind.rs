@@ -2,12 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Error;
-
-/// The error of a request that needs a key of another type. Redis clients identify it by its first word.
-pub const WRONG_TYPE: Error =
-    Error::WrongValue { reason: "WRONGTYPE Operation against a key holding the wrong kind of value" };
-
 /// The type of a value. The value of a collection is its [head](crate::collection).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -8,14 +8,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use crate::error::Error;
-
-/// The error of a request that has had no effect, and can't be repeated because a later request of its lane may have run.
-pub const OVERTAKEN: Error = Error::WrongValue {
-    reason: "the leader was lost before it answered this request, which has changed nothing; later requests of the \
-             connection may have run, so repeat only this one",
-};
-
 /// Identifies a lane. The requests without a lane share the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId(u64);
@@ -48,7 +40,7 @@ impl Lane {
         self.id
     }
 
-    /// Sets whether the next requests have arrived before a successful [confirmation](crate::KvsEngine::confirm).
+    /// Sets whether the next requests have arrived before a successful [confirmation](crate::Backend::confirm).
     pub fn set_confirmed(&self, is_confirmed: bool) {
         self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
     }

@@ -1,6 +1,6 @@
 //! Defines and checks the size limits of an engine. The protocol's frame limit is derived from them.
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::database::{is_internal, split};
 use crate::interface::operation::Operation;
 
@@ -86,9 +86,9 @@ impl Limits {
     /// [`Error::TooLarge`], which names the limit, and [`Error::WrongValue`].
     pub fn check_key(&self, key: &[u8]) -> Result<()> {
         if is_internal(key) {
-            return Err(Error::WrongValue { reason: r"keys that begin with \0kvs/page/ or \0kvs/trash/ are reserved" });
+            return Err(Error::wrong_value(r"keys that begin with \0kvs/page/ or \0kvs/trash/ are reserved"));
         }
-        if key.len() <= self.key_bytes { Ok(()) } else { check("key", split(key).1.len(), self.key_bytes) }
+        if key.len() <= self.key_bytes { Ok(()) } else { check(Measure::Key, split(key).1.len(), self.key_bytes) }
     }
 
     /// Returns the keys at the start of `keys`, up to the first key that is internal or longer than `key_bytes`.
@@ -102,13 +102,13 @@ impl Limits {
     /// # Errors
     /// [`Error::TooLarge`], which names the limit.
     pub fn check_value(&self, value: &[u8]) -> Result<()> {
-        check("value", value.len(), self.value_bytes)
+        check(Measure::Value, value.len(), self.value_bytes)
     }
 
     /// Refuses a batch with too many bytes. The batch limit is always high enough for one key and one value of the
     /// maximum size.
     pub(crate) fn check_batch(&self, bytes: usize) -> Result<()> {
-        check("batch", bytes, MAX_BATCH_BYTES.max(self.key_bytes + self.value_bytes))
+        check(Measure::Batch, bytes, MAX_BATCH_BYTES.max(self.key_bytes + self.value_bytes))
     }
 
     /// Refuses an operation with a key, value or batch over the limits. Every engine calls this first.
@@ -124,12 +124,12 @@ impl Limits {
             Operation::Set { key, value } | Operation::SetIf { key, value, .. } => check_entry(key, Some(value)),
             Operation::Update { key, action, .. } => check_entry(key, action.value()),
             Operation::Batch(mutations) => {
-                check("batch operations", mutations.len(), MAX_BATCH_OPERATIONS)?;
+                check(Measure::BatchOperations, mutations.len(), MAX_BATCH_OPERATIONS)?;
                 mutations.iter().try_for_each(|mutation| check_entry(mutation.key(), mutation.value()))?;
                 self.check_batch(operation.payload_bytes())
             }
             Operation::Transaction { conditions, operations, .. } => {
-                check("batch operations", conditions.len() + operations.len(), MAX_TRANSACTION_OPERATIONS)?;
+                check(Measure::BatchOperations, conditions.len() + operations.len(), MAX_TRANSACTION_OPERATIONS)?;
                 self.check_batch(operation.payload_bytes())?;
                 conditions.iter().try_for_each(|(key, _)| self.check_key(key))?;
                 operations.iter().try_for_each(|operation| self.check_operation(operation))
@@ -138,7 +138,7 @@ impl Limits {
     }
 }
 
-pub(crate) fn check(what: &'static str, bytes: usize, limit_bytes: usize) -> Result<()> {
+pub(crate) fn check(what: Measure, bytes: usize, limit_bytes: usize) -> Result<()> {
     if bytes > limit_bytes { Err(Error::TooLarge { what, bytes, limit_bytes }) } else { Ok(()) }
 }
 
@@ -171,6 +171,6 @@ mod tests {
         };
         let check = |more_bytes| Limits::default().check_operation(&batch_with(more_bytes));
         assert!(check(0).is_ok());
-        assert!(matches!(check(1), Err(Error::TooLarge { what: "batch", .. })));
+        assert!(matches!(check(1), Err(Error::TooLarge { what: Measure::Batch, .. })));
     }
 }

@@ -93,7 +93,7 @@ pub enum Expected {
     Present,
     /// The key has this value.
     Value(#[serde(with = "text")] Vec<u8>),
-    /// The key has the same value and expiry as when [`KvsEngine::version`](crate::KvsEngine::version) returned this
+    /// The key has the same value and expiry as when [`Backend::version`](crate::Backend::version) returned this
     /// number.
     Version(u64),
 }

@@ -17,7 +17,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::database::{split, stored_key};
 use crate::interface::kind::Kind;
 use crate::interface::limits::{
@@ -80,17 +80,13 @@ pub(crate) struct TypedPage {
 }
 
 impl TypedPage {
-    pub(crate) fn of_strings(Page { entries, next }: Page) -> Self {
-        Self { entries: entries.into_iter().map(|entry| (entry, Kind::String)).collect(), next }
-    }
-
     /// The result of [`KvsEngine::scan`](crate::KvsEngine::scan).
     pub(crate) fn into_page(self, scan: &Scan) -> Page {
         let entries = self.entries.into_iter().filter(|(_, kind)| !scan.values || *kind == Kind::String);
         Page { entries: entries.map(|(entry, _)| entry).collect(), next: self.next }
     }
 
-    /// The result of [`KvsEngine::scan_kinds`](crate::KvsEngine::scan_kinds).
+    /// The result of [`Backend::scan_kinds`](crate::Backend::scan_kinds).
     pub(crate) fn of_database(mut self, database: Option<u8>) -> (Page, Vec<Kind>) {
         if let Some(database) = database {
             let prefix_bytes = stored_key(database, b"").len();
@@ -242,8 +238,8 @@ impl Scan {
 
     /// Checks `max_keys` and `max_bytes` against their limits; returns the cursor in `after`.
     pub(crate) fn checked(&self) -> Result<Option<&Cursor>> {
-        limits::check("page keys", self.max_keys, MAX_PAGE_KEYS)?;
-        limits::check("page", self.max_bytes, MAX_PAGE_BYTES)?;
+        limits::check(Measure::PageKeys, self.max_keys, MAX_PAGE_KEYS)?;
+        limits::check(Measure::Page, self.max_bytes, MAX_PAGE_BYTES)?;
         Ok(self.after.as_ref())
     }
 

@@ -18,7 +18,7 @@ use std::time::Instant;
 use super::location::Location;
 use super::prefetch::BATCH_BYTES;
 use super::read::Reader;
-use crate::engine::{DiskRead, KeyIterator};
+use crate::backend::{DiskRead, KeyIterator};
 use crate::error::Error;
 use crate::execution::draft::Draft;
 use crate::interface::limits::Limits;
@@ -51,7 +51,7 @@ impl ColdRecords {
         Self { keys: Sampler::new(), rehearsals: Sampler::new() }
     }
 
-    /// Implements [`KvsEngine::disk_read_for`](crate::KvsEngine::disk_read_for).
+    /// Implements [`Backend::disk_read_for`](crate::Backend::disk_read_for).
     #[inline]
     pub(super) fn find(&self, reader: &Reader, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let mut left = self.keys.checks_left()?;
@@ -83,7 +83,7 @@ impl ColdRecords {
         is_cold
     }
 
-    /// Implements [`KvsEngine::rehearse`](crate::KvsEngine::rehearse).
+    /// Implements [`Backend::rehearse`](crate::Backend::rehearse).
     pub(super) fn rehearse(
         &self,
         reader: &Reader,

@@ -14,7 +14,7 @@ use super::update::Updater;
 use crate::error::Error;
 use crate::execution::draft::{Draft, Writing};
 
-/// Implements [`KvsEngine::read_confirmed`](crate::KvsEngine::read_confirmed).
+/// Implements [`Backend::read_confirmed`](crate::Backend::read_confirmed).
 pub(super) fn run(updater: &Updater, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
     let Writer { reader, key_locks, .. } = &*updater.writer;
     if let [only] = keys {

@@ -239,6 +239,8 @@ impl<'a> Evictor<'a> {
 mod tests {
     use std::time::{Duration, Instant};
 
+    use crate::backend::Backend as _;
+    use crate::engine_calls::EngineCalls as _;
     use crate::execution::cache::Cache;
     use crate::storage::MemoryStorage;
     use crate::system::sync::Arc;
@@ -269,7 +271,7 @@ mod tests {
                 store.set(format!("job:{number}"), "work").unwrap();
             }
         }
-        until(|| store.count().unwrap() <= MAX_KEYS);
+        until(|| store.count(None).unwrap() <= MAX_KEYS);
         let has = |number| store.get(format!("view:{number}")).unwrap().is_some();
         assert!(!(0..2 * MAX_KEYS).any(has) && (3 * MAX_KEYS - 300..3 * MAX_KEYS).all(has));
         assert_eq!(store.entries("job:").count() as u64, 3 * MAX_KEYS / 10);
@@ -280,6 +282,6 @@ mod tests {
         let store = open();
         (0..2 * MAX_KEYS).for_each(|number| store.set(format!("job:{number}"), "work").unwrap());
         until(|| !store.awaits_eviction(&mut std::iter::once(b"view:1"[..].into())));
-        assert_eq!(store.count().unwrap(), 2 * MAX_KEYS);
+        assert_eq!(store.count(None).unwrap(), 2 * MAX_KEYS);
     }
 }

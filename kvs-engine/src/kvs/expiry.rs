@@ -263,6 +263,8 @@ mod tests {
     use std::thread;
 
     use super::*;
+    use crate::backend::Backend as _;
+    use crate::engine_calls::EngineCalls as _;
     use crate::storage::MemoryStorage;
     use crate::system::sync::atomic::AtomicU64;
     use crate::{Clock, Held, KvStore, KvsEngine as _, Limits, Options, Step};
@@ -308,7 +310,7 @@ mod tests {
         (1..KEYS).for_each(|number| store.set_until(number.to_string(), "value", number).unwrap());
         now.store(KEYS / 2, Ordering::SeqCst);
         // The store's own thread may search as well.
-        while store.count().unwrap() >= KEYS / 2 {
+        while store.count(None).unwrap() >= KEYS / 2 {
             search(&store);
         }
         // This call waits until the background search has ended.
@@ -369,7 +371,7 @@ mod tests {
             assert!(!searching.is_finished());
             drop(compaction);
         });
-        assert_eq!(store.count().unwrap(), 0);
+        assert_eq!(store.count(None).unwrap(), 0);
     }
 
     #[test]
@@ -385,8 +387,12 @@ mod tests {
                 (0..10).for_each(|_| search(&store));
             });
             let began = Instant::now();
-            while store.count().unwrap() > 0 {
-                assert!(began.elapsed() < Duration::from_secs(20), "round {round}: {} keys", store.count().unwrap());
+            while store.count(None).unwrap() > 0 {
+                assert!(
+                    began.elapsed() < Duration::from_secs(20),
+                    "round {round}: {} keys",
+                    store.count(None).unwrap()
+                );
                 now.fetch_add(RETRY_MS, Ordering::SeqCst);
                 search(&store);
             }

@@ -16,7 +16,7 @@
 
 use super::response::StoreLog;
 use super::usage::Usage;
-use crate::engine::KeyIterator;
+use crate::backend::KeyIterator;
 use crate::execution::cache::{Cache, EvictionCause};
 use crate::log::space::reserve_of;
 use crate::system::sync::Arc;

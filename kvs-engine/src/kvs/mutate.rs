@@ -333,6 +333,8 @@ mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     use super::*;
+    use crate::backend::Backend as _;
+    use crate::engine_calls::EngineCalls as _;
     use crate::log::segments::segment::Segment;
     use crate::storage::MemoryStorage;
     use crate::{KvStore, KvsEngine as _, Options};
@@ -386,10 +388,10 @@ mod tests {
                 }
             });
             while !renamer.is_finished() {
-                assert_eq!(store.count().unwrap(), 100);
+                assert_eq!(store.count(None).unwrap(), 100);
             }
         });
-        assert_eq!(store.count_database(0).unwrap(), 100);
+        assert_eq!(store.count(Some(0)).unwrap(), 100);
     }
 
     /// Writers use the total of live bytes to detect that a compaction is due. If the total never decreased, no

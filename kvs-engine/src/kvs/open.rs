@@ -12,7 +12,7 @@ use super::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Start, Unusa
 use super::core::{Access, Core};
 use super::location::MAX_SEGMENT_BYTES;
 use super::replay;
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use crate::interface::stats::Stats;
 use crate::log::format::manifest::{Holds, Manifest};
@@ -125,8 +125,8 @@ fn remove(storage: &dyn Storage, name: &str) -> Result<()> {
 
 /// Limits the options to what the format supports.
 fn checked(mut options: Options) -> Result<Options> {
-    limits::check("key limit", options.limits.key_bytes, MAX_KEY_BYTES)?;
-    limits::check("value limit", options.limits.value_bytes, HIGHEST_MAX_VALUE_BYTES)?;
+    limits::check(Measure::KeyLimit, options.limits.key_bytes, MAX_KEY_BYTES)?;
+    limits::check(Measure::ValueLimit, options.limits.value_bytes, HIGHEST_MAX_VALUE_BYTES)?;
     options.segment_bytes = options.segment_bytes.clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES / 4);
     Ok(options)
 }

@@ -65,6 +65,8 @@ pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use crate::backend::Backend as _;
+    use crate::engine_calls::EngineCalls as _;
     use crate::storage::MemoryStorage;
     use crate::system::sync::Arc;
     use crate::{KvStore, KvsEngine, Mutation, Options};

@@ -28,7 +28,7 @@ struct Origin {
 }
 
 impl RoundQueue {
-    /// See [`KvsEngine::queue`](crate::KvsEngine::queue).
+    /// See [`Backend::queue`](crate::Backend::queue).
     pub(super) fn join(&self, work: Work, completion: Completion, has_open_reply: bool) {
         let lane = completion.lane().map(Lane::id).unwrap_or_default();
         let origin = Origin { _barrier: completion.lane().map(Lane::barrier), has_open_reply };

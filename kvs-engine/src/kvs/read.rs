@@ -10,9 +10,9 @@ use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, Elements, Part, RecordError, Text};
 use super::response::StoreLog;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::execution::draft::Held;
-use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
@@ -212,7 +212,7 @@ impl Reader {
             return Ok(None);
         }
         if found.is_head() {
-            return Ok(Some((Err(WRONG_TYPE), found.sequence)));
+            return Ok(Some((Err(Error::WrongType), found.sequence)));
         }
         Ok(Some((Ok(Outcome::Value(found.held.map(|held| held.value))), found.sequence)))
     }

@@ -11,12 +11,13 @@ use super::core::Core;
 use super::index::TRASH_SPACE;
 use super::record::Part;
 use super::scan;
+use crate::backend::Backend;
 use crate::collection::{Retire, Sweep, Trim};
-use crate::engine::Store;
 use crate::error::{Error, Result};
 use crate::execution::draft::Held;
 use crate::execution::moving::{id_in_key, mark_key};
 use crate::execution::program::Program;
+use crate::execution::round::Work;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
@@ -44,7 +45,7 @@ struct Journal {
 
 pub(super) struct Remains<'a> {
     pub(super) core: &'a Core,
-    pub(super) writer: &'a dyn Store,
+    pub(super) writer: &'a dyn Backend,
     pub(super) catch_up: &'a dyn Fn() -> Result<()>,
 }
 
@@ -158,7 +159,8 @@ impl Remains<'_> {
     fn run<P: Program + 'static>(&self, programs: impl IntoIterator<Item = P>) -> Result<Vec<Outcome>> {
         let (sender, results) = mpsc::channel();
         for (program, sender) in programs.into_iter().zip(std::iter::repeat(sender)) {
-            self.writer.run(Box::new(program), Completion::call(move |result| drop(sender.send(result))));
+            self.writer
+                .enqueue(Work::Program(Box::new(program)), Completion::call(move |result| drop(sender.send(result))));
         }
         self.writer.kick();
         let outcomes = results.into_iter().collect::<Result<_>>()?;

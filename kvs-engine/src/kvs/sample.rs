@@ -10,7 +10,7 @@ const SAMPLE_KEYS: usize = 256;
 /// A sample ends early after reading this many bytes, because a record is read and verified as a whole.
 const SAMPLE_BYTES: u64 = 16 * 1024 * 1024;
 
-/// See [`KvsEngine::database_stats`](crate::KvsEngine::database_stats).
+/// See [`Backend::database_stats`](crate::Backend::database_stats).
 pub(super) fn database_stats(reader: &Reader) -> Vec<DatabaseStats> {
     let counts = (0..DATABASES).map(|database| (database, reader.index.entries_in(database.into())));
     let stats = |(database, keys): (u8, u64)| {

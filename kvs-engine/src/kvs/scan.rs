@@ -215,10 +215,11 @@ fn count_of(group: &[(u32, Location)]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine_calls::EngineCalls as _;
     use crate::interface::limits::{MAX_BATCH_OPERATIONS, MAX_PAGE_RECORDS};
     use crate::storage::MemoryStorage;
     use crate::system::sync::Arc;
-    use crate::{Entries, KvStore, KvsEngine as _, Mutation, Options};
+    use crate::{KvStore, KvsEngine as _, Mutation, Options};
 
     /// This test needs a large store. The matching keys must come after more records than one page may read, and a
     /// shard must have more entries than one slice.
@@ -239,7 +240,7 @@ mod tests {
         let first = store.scan(&scan).unwrap();
         assert!(first.entries.is_empty() && first.next.is_some(), "a page reads a limited number of records");
         scan.after = first.next;
-        let pages = Entries::new(store, scan);
+        let pages = store.entries_of(scan);
         let mut found: Vec<String> = pages.map(|entry| String::from_utf8(entry.unwrap().key).unwrap()).collect();
         found.sort();
         wanted.sort();
@@ -257,7 +258,7 @@ mod tests {
         let first = store.scan(&scan).unwrap();
         assert!(first.next.is_some(), "a page read 25 MB");
         scan.after = first.next;
-        let rest = Entries::new(store, scan).filter(Result::is_ok).count();
+        let rest = store.entries_of(scan).filter(Result::is_ok).count();
         assert_eq!(first.entries.len() + rest, 1, "the next page finds the wanted key");
     }
 }

@@ -8,12 +8,12 @@ use super::mutate::{Path, Writer};
 use super::prefetch::hash_and_prefetch;
 use super::record::Write;
 use super::response::respond_when_visible;
-use crate::engine::PlainSet;
+use crate::backend::PlainSet;
 use crate::interface::completion::Completion;
 use crate::interface::limits::Limits;
 use crate::interface::operation::Outcome;
 
-/// Implements [`KvsEngine::enqueue_sets`](crate::KvsEngine::enqueue_sets), for a store that accepts writes.
+/// Implements [`Backend::enqueue_sets`](crate::Backend::enqueue_sets), for a store that accepts writes.
 pub(super) fn enqueue(
     writer: &Writer,
     limits: Limits,

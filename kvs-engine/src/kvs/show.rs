@@ -16,7 +16,7 @@ use crate::execution::draft::Held;
 use crate::interface::database::split;
 use crate::interface::kind::Kind;
 
-/// Implements [`KvsEngine::show_values`](crate::KvsEngine::show_values).
+/// Implements [`Backend::show_values`](crate::Backend::show_values).
 /// The caller passes only keys within the key size limit. A record is durable up to `visible_sequence`.
 pub(super) fn show(
     updater: &Updater,

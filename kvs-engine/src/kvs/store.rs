@@ -22,13 +22,13 @@ use super::response::wait_until_visible;
 use super::verify::{Report, collections, online};
 use super::walk::walk;
 use super::{direct_read, open, prefetch, sample, scan, sets, show};
-use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
+use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet};
+use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::{Draft, Effects, Held, KeyPage, Writing};
 use crate::execution::feed::{Event, Feed};
 use crate::execution::listings::Listing;
 use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
-use crate::execution::program::Program;
 use crate::execution::round::Work;
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
@@ -203,7 +203,7 @@ impl KvStore {
     /// Applies operations of a replicated log in order, as one atomic step. `now` is the time in milliseconds since
     /// 1970. The results depend only on the store's contents and the three arguments, so all replicas stay identical.
     ///
-    /// Does not wait until the changes are durable. Call [`kick`](KvsEngine::kick) to write them.
+    /// Does not wait until the changes are durable. Call [`kick`](Backend::kick) to write them.
     ///
     /// The operations may use the space that is reserved for removals, so that no replica falls behind on a full disk.
     /// To keep that space from running out, the caller must stop adding data while [`is_read_only`](Self::is_read_only)
@@ -270,7 +270,7 @@ impl KvStore {
         apply::apply(&core.writer, &*core.updater.observer, entries)
     }
 
-    /// Like [`show_values`](KvsEngine::show_values), and also shows what was [applied](Self::apply) and is not written yet.
+    /// Like [`show_values`](Backend::show_values), and also shows what was [applied](Self::apply) and is not written yet.
     #[doc(hidden)]
     pub fn show_applied(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.show_up_to(u64::MAX, keys, show);
@@ -420,18 +420,18 @@ impl KvStore {
         self.core().compactor.compact_all()
     }
 
-    /// The first step of [`KvsEngine::erase`]: removes the live records that hold deleted or expired data. The changes
+    /// The first step of [`Backend::erase`]: removes the live records that hold deleted or expired data. The changes
     /// go to `writer`, and this store has them when `catch_up` returns.
     ///
     /// # Errors
     /// As [`compact`](Self::compact), and the errors of `writer`.
     #[doc(hidden)]
-    pub fn remove_remains(&self, writer: &dyn crate::dynamic::Store, catch_up: &dyn Fn() -> Result<()>) -> Result<()> {
+    pub fn remove_remains(&self, writer: &dyn Backend, catch_up: &dyn Fn() -> Result<()>) -> Result<()> {
         self.core().check_writable()?;
         super::remains::Remains { core: self.core(), writer, catch_up }.remove()
     }
 
-    /// The second step of [`KvsEngine::erase`]: drops every obsolete record. Returns the number of reclaimed bytes.
+    /// The second step of [`Backend::erase`]: drops every obsolete record. Returns the number of reclaimed bytes.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
@@ -535,20 +535,46 @@ impl KvStore {
 }
 
 impl KvsEngine for KvStore {
-    const NAME: &'static str = "kvs";
+    fn execute(&self, operation: Operation) -> Result<Outcome> {
+        let core = self.core();
+        core.check(&operation)?;
+        core.execute(operation)
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
         let mutates = !matches!(operation, Operation::Get { .. });
-        self.enqueue(operation, completion);
+        self.enqueue(Work::Operation(operation), completion);
         if mutates {
             self.kick();
         }
     }
 
-    fn enqueue(&self, operation: Operation, completion: Completion) {
-        match self.core().check(&operation) {
-            Ok(()) => self.core().begin(operation, completion),
-            Err(error) => completion.complete(Err(error)),
+    fn scan(&self, scan: &Scan) -> Result<Page> {
+        Ok(self.scan_spaces(scan, 0..PAGE_SPACE)?.into_page(scan))
+    }
+
+    fn stats(&self) -> Stats {
+        self.core().stats()
+    }
+
+    fn flush(&self) -> Result<()> {
+        self.core().reader.log.commit.flush()
+    }
+
+    fn close(&self) -> Result<()> {
+        self.handle.close().map(drop)
+    }
+}
+
+impl Backend for KvStore {
+    fn enqueue(&self, work: Work, completion: Completion) {
+        let core = self.core();
+        if let Err(error) = core.check_work(&work) {
+            return completion.complete(Err(error));
+        }
+        match work {
+            Work::Operation(operation) => core.begin(operation, completion),
+            Work::Program(_) => core.updater.run(work, completion),
         }
     }
 
@@ -558,26 +584,6 @@ impl KvsEngine for KvStore {
         if core.check_writable().is_ok() && !core.writer.feed.wants_strings() && !is_behind {
             sets::enqueue(&core.writer, core.updater.limits, sets, completion_for);
         }
-    }
-
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        let work = Work::Program(program);
-        match self.core().check_work(&work) {
-            Ok(()) => self.core().updater.run(work, completion),
-            Err(error) => completion.complete(Err(error)),
-        }
-    }
-
-    fn is_full(&self) -> bool {
-        self.is_read_only()
-    }
-
-    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
-        self.core().writer.headroom.as_ref().is_some_and(|headroom| headroom.holds(keys))
-    }
-
-    fn is_eviction_blocked(&self) -> bool {
-        self.core().is_eviction_blocked()
     }
 
     fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool {
@@ -601,6 +607,117 @@ impl KvsEngine for KvStore {
         self.core().reader.log.commit.request_commit();
     }
 
+    fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
+        confirmed(true);
+    }
+
+    fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        self.show_up_to(self.core().reader.log.commit.visible_sequence(), keys, show);
+    }
+
+    fn read_confirmed(&self, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
+        let core = self.core();
+        core.background.check_open().is_ok() && direct_read::run(&core.updater, keys, read)
+    }
+
+    fn value_bytes_at_most(&self, key: &[u8]) -> usize {
+        let Core { reader, cold, .. } = self.core();
+        // Only the head has the length of a paged string, and the caller must not wait for the disk.
+        let head = if reader.may_be_paged(key) && !cold.contains(reader, key) { reader.paged_head(key) } else { None };
+        head.and_then(|head| head.string_length()).unwrap_or_else(|| reader.value_bytes_at_most(key))
+    }
+
+    fn version(&self, key: &[u8]) -> Result<u64> {
+        let core = self.core();
+        core.background.check_open()?;
+        core.updater.limits.check_key(key)?;
+        // A write that is in progress may have missed the record of a `WATCH`, so it must end first.
+        drop(core.writer.key_locks.lock(core.reader.index.hash(key)));
+        core.remover.trimmed_version(key)
+    }
+
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        Ok(self.scan_spaces(&scan.within(database), spaces_of(database))?.of_database(database))
+    }
+
+    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+        let core = self.core();
+        let read_page = |scan: &Scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0);
+        let keys = core.writer.feed.listings.list(listing, &core.reader.clock, read_page)?;
+        wait_until_visible(&core.reader.log, core.reader.log.commit.appended_sequence()).map(|()| keys)
+    }
+
+    fn count(&self, database: Option<u8>) -> Result<u64> {
+        self.core().count(spaces_of(database))
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        Some(sample::database_stats(&self.core().reader))
+    }
+
+    fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
+        let stats = self.database_stats().into_iter().flatten().find(|stats| stats.database == database);
+        Ok(stats.map_or(0, |stats| stats.hashes_with_times))
+    }
+
+    fn feed(&self) -> Option<StdArc<Feed>> {
+        Some(StdArc::clone(&self.core().writer.feed))
+    }
+
+    fn fatal(&self) -> Option<Error> {
+        self.core().reader.log.commit.poisoned()
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_read_only()
+    }
+
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        self.core().writer.headroom.as_ref().is_some_and(|headroom| headroom.holds(keys))
+    }
+
+    fn is_eviction_blocked(&self) -> bool {
+        self.core().is_eviction_blocked()
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        let scan = Scan { max_keys: max.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
+        let is_unmarked =
+            |key: &Vec<u8>| id_in_key(key).is_none_or(|id| matches!(self.read(&mark_key(id), false), Ok(None)));
+        Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().filter(is_unmarked).take(max).collect())
+    }
+
+    fn trash_records(&self) -> Result<u64> {
+        Ok(self.core().reader.index.entries_in(TRASH_SPACE))
+    }
+
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        self.core().updater.nodes.idle(self.core().reader.clock.now())
+    }
+
+    fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
+        self.remove_remains(self, &|| Ok(()))?;
+        self.rewrite_all()
+    }
+
+    fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
+        self.backup_storage(target, also)
+    }
+
+    fn missing_files(&self) -> Result<Vec<PathBuf>> {
+        let core = self.core();
+        if let Some(closed) = self.handle.closed() {
+            return closed.clone();
+        }
+        let _lock = core.hold_directory_lock()?;
+        let missing = missing_files(&core.reader.log.segments, |segment| core.reader.log.commit.is_active(segment));
+        // Discard the list if the store is closing. Closing changes files, so the listed files may only appear to be
+        // missing.
+        core.background.check_open()?;
+        // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
+        core.reader.log.commit.poisoned().map_or(Ok(missing), Err)
+    }
+
     fn prefetch(&self, keys: &[&[u8]]) {
         prefetch::prefetch(&self.core().reader, keys);
     }
@@ -615,53 +732,6 @@ impl KvsEngine for KvStore {
             self.share_cache(draft, Writing::Nothing);
             request(draft);
         })
-    }
-
-    fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        self.show_up_to(self.core().reader.log.commit.visible_sequence(), keys, show);
-    }
-
-    fn read_confirmed(&self, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
-        let core = self.core();
-        core.background.check_open().is_ok() && direct_read::run(&core.updater, keys, read)
-    }
-
-    fn version(&self, key: &[u8]) -> Result<u64> {
-        let core = self.core();
-        core.background.check_open()?;
-        core.updater.limits.check_key(key)?;
-        // A write that is in progress may have missed the record of a `WATCH`, so it must end first.
-        drop(core.writer.key_locks.lock(core.reader.index.hash(key)));
-        core.remover.trimmed_version(key)
-    }
-
-    fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        let Core { reader, cold, .. } = self.core();
-        // Only the head has the length of a paged string, and the caller must not wait for the disk.
-        let head = if reader.may_be_paged(key) && !cold.contains(reader, key) { reader.paged_head(key) } else { None };
-        head.and_then(|head| head.string_length()).unwrap_or_else(|| reader.value_bytes_at_most(key))
-    }
-
-    fn execute(&self, operation: Operation) -> Result<Outcome> {
-        let core = self.core();
-        core.check(&operation)?;
-        core.execute(operation)
-    }
-
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        Ok(self.scan_spaces(scan, 0..PAGE_SPACE)?.into_page(scan))
-    }
-
-    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let spaces = database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1);
-        Ok(self.scan_spaces(&scan.within(database), spaces)?.of_database(database))
-    }
-
-    fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
-        let core = self.core();
-        let read_page = |scan: &Scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0);
-        let keys = core.writer.feed.listings.list(listing, &core.reader.clock, read_page)?;
-        wait_until_visible(&core.reader.log, core.reader.log.commit.appended_sequence()).map(|()| keys)
     }
 
     fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {
@@ -682,74 +752,9 @@ impl KvsEngine for KvStore {
             Ok(visit(entry, live.part.element.client_kind()))
         })
     }
+}
 
-    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
-        let scan = Scan { max_keys: max.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
-        let is_unmarked =
-            |key: &Vec<u8>| id_in_key(key).is_none_or(|id| matches!(self.read(&mark_key(id), false), Ok(None)));
-        Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().filter(is_unmarked).take(max).collect())
-    }
-
-    fn trash_records(&self) -> Result<u64> {
-        Ok(self.core().reader.index.entries_in(TRASH_SPACE))
-    }
-
-    fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
-        self.remove_remains(self, &|| Ok(()))?;
-        self.rewrite_all()
-    }
-
-    fn idle_collections(&self) -> Vec<Vec<u8>> {
-        self.core().updater.nodes.idle(self.core().reader.clock.now())
-    }
-
-    fn feed(&self) -> Option<StdArc<Feed>> {
-        Some(StdArc::clone(&self.core().writer.feed))
-    }
-
-    fn count(&self) -> Result<u64> {
-        self.core().count(0..PAGE_SPACE)
-    }
-
-    fn count_database(&self, database: u8) -> Result<u64> {
-        self.core().count(database.into()..usize::from(database) + 1)
-    }
-
-    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
-        Some(sample::database_stats(&self.core().reader))
-    }
-
-    fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
-        self.backup_storage(target, also)
-    }
-
-    fn stats(&self) -> Stats {
-        self.core().stats()
-    }
-
-    fn missing_files(&self) -> Result<Vec<PathBuf>> {
-        let core = self.core();
-        if let Some(closed) = self.handle.closed() {
-            return closed.clone();
-        }
-        let _lock = core.hold_directory_lock()?;
-        let missing = missing_files(&core.reader.log.segments, |segment| core.reader.log.commit.is_active(segment));
-        // Discard the list if the store is closing. Closing changes files, so the listed files may only appear to be
-        // missing.
-        core.background.check_open()?;
-        // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
-        core.reader.log.commit.poisoned().map_or(Ok(missing), Err)
-    }
-
-    fn flush(&self) -> Result<()> {
-        self.core().reader.log.commit.flush()
-    }
-
-    fn close(&self) -> Result<()> {
-        self.handle.close().map(drop)
-    }
-
-    fn fatal(&self) -> Option<Error> {
-        self.core().reader.log.commit.poisoned()
-    }
+/// The parts of the index that have the keys of one database, or else of all.
+fn spaces_of(database: Option<u8>) -> Range<usize> {
+    database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1)
 }

@@ -180,7 +180,7 @@ impl Database {
         )
     }
 
-    /// See [`KvsEngine::trash`](crate::KvsEngine::trash).
+    /// See [`Backend::trash`](crate::Backend::trash).
     pub(super) fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         self.guarded(|| self.db.scan_prefix(TRASH).keys().take(max).map(|key| Ok(key?.to_vec())).collect())
     }

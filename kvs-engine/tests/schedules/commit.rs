@@ -1,6 +1,6 @@
 //! Group commit: which thread commits, which callers are notified, and the effect of a failed fsync.
 
-use kvs_engine::{Error, KvsEngine};
+use kvs_engine::{Backend as _, Error, KvsEngine};
 use shuttle::rand::{Rng, thread_rng};
 
 use crate::disk::Disk;

@@ -1,6 +1,6 @@
 //! Compaction during writes, removals and reads: a concurrent write wins, and no read misses a value.
 
-use kvs_engine::{KvStore, KvsEngine, Mutation};
+use kvs_engine::{KvStore, KvsEngine, Mutation, Operation};
 
 use crate::disk::Disk;
 use crate::responses::{Responses, get, get_after_power_loss, set};
@@ -83,7 +83,7 @@ fn batch_racing_with_a_compaction_is_atomic() {
         let compactor = go(&store, |store| store.compact().unwrap());
         let writer = go(&store, move |store| {
             start_late();
-            store.write_batch(vec![set("other", "5"), set("key", "6")]).unwrap();
+            store.execute(Operation::Batch(vec![set("other", "5"), set("key", "6")])).unwrap();
         });
         let reader = {
             let disk = disk.clone();

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvs_engine::{Complete, Completion, Error, KvStore, KvsEngine, Operation, Outcome, Result};
+use kvs_engine::{Backend as _, Complete, Completion, Error, KvStore, KvsEngine, Operation, Outcome, Result, Work};
 use shuttle::sync::{Condvar, Mutex};
 
 use crate::disk::Disk;
@@ -31,7 +31,7 @@ impl Responses {
     /// Enqueues a write with a unique value, so that the store can commit it together with other writes.
     pub(crate) fn enqueue(self: &Arc<Self>, store: &KvStore, key: &str, value: u64) {
         let completion = Completion::new(Arc::clone(self) as Arc<dyn Complete>, value);
-        store.enqueue(Operation::Set { key: key.into(), value: value.to_string().into() }, completion);
+        store.enqueue(Work::Operation(Operation::Set { key: key.into(), value: value.to_string().into() }), completion);
     }
 
     /// Blocks until `count` writes have returned.

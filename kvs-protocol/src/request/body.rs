@@ -8,9 +8,10 @@ use serde::de::{self, Error, MapAccess, Visitor};
 
 use super::options::{By, Database, Flag, If, Limit, Time};
 use super::visitors::{STRING, Seed, next_name, put, quoted};
-use super::{Action, Condition, Expected, Expiry, ExpiryCondition, Token, Update, Verb, VerbName};
+use super::{Action, Condition, Expected, Expiry, Token, Update, Verb, VerbName};
 use crate::limits::MAX_TIME_MS;
 use crate::text::Base64;
+use crate::watch::Watch;
 
 /// Formats `error` with a byte position. serde_json's line and column are not useful, because a request is one line.
 pub(super) fn cause_of(error: &serde_json::Error) -> String {
@@ -21,21 +22,21 @@ pub(super) fn cause_of(error: &serde_json::Error) -> String {
     }
 }
 
-/// Reads the object with the arguments of this verb. `batch` has an array instead.
+/// Reads the object with the arguments of this verb. `decode` itself reads those of `batch`, `log` and `compact`.
 #[derive(Clone, Copy)]
 pub(super) struct Body(pub(super) VerbName);
 
 /// The fields of all verbs.
 #[derive(Default)]
 struct Fields {
-    /// The key, or the prefix of a scan.
+    /// The key, or the prefix of a scan or a watch.
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     condition: Option<Expected>,
     old: Option<bool>,
     expiry: Option<Expiry>,
     by: Option<i64>,
-    /// The cursor of a scan. Null starts a new scan, so a client can send this field in its first request too.
+    /// The cursor of a scan, or the position of a watch. Null starts anew, so a client can send this field in its first request too.
     cursor: Option<Option<String>>,
     limit: Option<u32>,
     values: Option<bool>,
@@ -46,7 +47,9 @@ struct Fields {
 impl Body {
     const fn field_names(self) -> &'static [&'static str] {
         match self.0 {
-            VerbName::Ping | VerbName::Count | VerbName::Backup | VerbName::Batch => &[],
+            VerbName::Ping | VerbName::Count | VerbName::Backup | VerbName::Forfeit => &[],
+            VerbName::Batch | VerbName::Log | VerbName::Compact => &[],
+            VerbName::Watch => &["prefix", "prefix64", "after"],
             VerbName::Clear => &["prefix", "prefix64"],
             VerbName::Get | VerbName::Exists | VerbName::Length | VerbName::Take | VerbName::Ttl => &["key", "key64"],
             VerbName::Remove => &["key", "key64", "if"],
@@ -89,7 +92,7 @@ impl Body {
                 }
                 "by" => put(&mut fields.by, map.next_value_seed(Seed(By))?, "by")?,
                 "old" => put(&mut fields.old, map.next_value_seed(Seed(Flag("old")))?, "old")?,
-                "cursor" => put(&mut fields.cursor, map.next_value()?, "cursor")?,
+                "cursor" | "after" => put(&mut fields.cursor, map.next_value()?, field)?,
                 "limit" => put(&mut fields.limit, map.next_value_seed(Seed(Limit))?, "limit")?,
                 "values" => put(&mut fields.values, map.next_value_seed(Seed(Flag("values")))?, "values")?,
                 "db" => put(&mut database, map.next_value_seed(Seed(Database { takes_null: is_entry }))?, "db")?,
@@ -113,7 +116,11 @@ impl Body {
             VerbName::Count => Verb::Count,
             VerbName::Clear => Verb::Clear { prefix: key.unwrap_or_default() },
             VerbName::Backup => Verb::Backup,
-            VerbName::Batch => return Err(E::custom("`batch` needs an array")),
+            VerbName::Forfeit => Verb::Forfeit,
+            VerbName::Watch => {
+                Verb::Watch(Box::new(Watch { prefix: key.unwrap_or_default(), after: cursor.flatten() }))
+            }
+            VerbName::Batch | VerbName::Log | VerbName::Compact => unreachable!("`decode` reads these verbs"),
             VerbName::Get => Verb::Get { key: required(key, "key")? },
             VerbName::Exists => Verb::Exists { key: required(key, "key")? },
             VerbName::Length => Verb::Length { key: required(key, "key")? },
@@ -123,7 +130,7 @@ impl Body {
             VerbName::Add => return update(key, None, Action::Add { by: by.unwrap_or(1) }),
             VerbName::Expire => {
                 let expiry = expiry.ok_or_else(|| E::missing_field("ttlMs"))?;
-                return update(key, None, Action::Expire { expiry, condition: ExpiryCondition::Always });
+                return update(key, None, Action::Expire { expiry });
             }
             VerbName::Ttl => return update(key, None, Action::ReadExpiry),
             VerbName::Set => {
@@ -135,7 +142,6 @@ impl Body {
                 cursor: cursor.flatten(),
                 limit,
                 values: values.unwrap_or(true),
-                numbered: false,
             },
             VerbName::Info => Verb::Info { section },
             VerbName::Auth => Verb::Auth { token: token.ok_or_else(|| E::missing_field("token"))? },

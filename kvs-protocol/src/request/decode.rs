@@ -18,7 +18,7 @@ use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use super::body::{Body, cause_of};
 use super::options::{Database, ShardNumber};
 use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
-use super::{Action, Change, Condition, Expiry, Update, Verb, VerbName};
+use super::{Action, Change, Condition, Expiry, Request, Update, Verb, VerbName};
 use crate::error_code::ErrorCode;
 use crate::id::RequestId;
 use crate::limits::MAX_BATCH_CHANGES;
@@ -29,11 +29,8 @@ const INVALID_BATCH_ELEMENT: &str = "a change in a batch is `{\"set\":{..}}` or 
 /// The error for an element of a batch that names a database.
 const DATABASE_IN_BATCH: &str = "all changes of a batch are in one database; put `db` beside `batch`";
 
-/// The verb, the id, the database and the shard of a request.
-type Parsed = (Verb, Option<RequestId>, Option<u8>, Option<u32>);
-
 /// Decodes a line, or returns the error response.
-pub(super) fn parse(line: &[u8]) -> Result<Parsed, Response> {
+pub(super) fn parse(line: &[u8]) -> Result<Request, Response> {
     let envelope =
         visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
     let Envelope { verb, id, database, shard, unknown, changes } = envelope;
@@ -41,14 +38,14 @@ pub(super) fn parse(line: &[u8]) -> Result<Parsed, Response> {
         (Some(_), None) if changes > MAX_BATCH_CHANGES => {
             (ErrorCode::TooLarge, format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"))
         }
-        (Some(verb), None) => return Ok((verb, id, database, shard)),
+        (Some(verb), None) => return Ok(Request { verb, id, database, shard }),
         (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
         (None, Some(word)) => {
             (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
         }
         (None, None) => (ErrorCode::InvalidRequest, format!("a request has no verb; use one of {}", verbs())),
     };
-    Err(Response { body: Err(WireError { code, message }), id })
+    Err(Response { body: Err(WireError::new(code, message)), id })
 }
 
 // This block is here instead of in `verb.rs`, so that `verb.rs` does not depend on the parser.
@@ -61,7 +58,7 @@ impl Change {
         let no_change =
             || "expected {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match parse(line) {
-            Ok((verb, None, None, None)) => Self::of(verb).ok_or_else(no_change),
+            Ok(Request { verb, id: None, database: None, shard: None }) => Self::of(verb).ok_or_else(no_change),
             // Replace the `UnknownVerb` message. It lists all verbs, and most of them are not allowed in a batch.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),
@@ -87,21 +84,17 @@ impl Change {
     }
 }
 
-/// The response of a decoder without shards to a request that names one.
-pub(super) fn shard_refusal(id: Option<RequestId>) -> Response {
-    Response { body: Err(WireError::new(ErrorCode::InvalidRequest, "unknown field `shard`")), id }
-}
-
-/// Lists all verbs, for use in error messages.
+/// Lists the verbs for users, in error messages.
 fn verbs() -> String {
-    VerbName::ALL.iter().map(|name| format!("`{name}`, ")).collect::<String>() + "`watch`"
+    let names = VerbName::ALL.iter().filter(|name| !name.is_maintenance());
+    names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
 
 /// The response to a line that could not be decoded.
-pub(super) fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
+fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     if let Some(cause) = json_syntax_error(line) {
         let message = format!("the line is not a JSON object: {cause}");
-        return Response { body: Err(WireError { code: ErrorCode::Malformed, message }), id: None };
+        return Response { body: Err(WireError::new(ErrorCode::Malformed, message)), id: None };
     }
     // Parses the line again, only for its id. This is slow, but happens only for invalid requests.
     #[derive(Deserialize)]
@@ -111,7 +104,7 @@ pub(super) fn error_response(error: &serde_json::Error, line: &[u8]) -> Response
     let object = line.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{');
     let code = if object { ErrorCode::InvalidRequest } else { ErrorCode::Malformed };
     let id = serde_json::from_slice::<OnlyId>(line).ok().and_then(|only| only.id);
-    Response { body: Err(WireError { code, message: cause_of(error) }), id }
+    Response { body: Err(WireError::new(code, cause_of(error))), id }
 }
 
 /// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. The line must be parsed again for
@@ -203,6 +196,8 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
                     envelope.changes = count;
                     Verb::Batch(list)
                 }
+                OuterName::Verb(VerbName::Log) => Verb::Log(next_arguments(&mut map)?),
+                OuterName::Verb(VerbName::Compact) => Verb::Compact(next_arguments(&mut map)?),
                 OuterName::Verb(name) => map.next_value_seed(Seed(Body(name)))?,
             };
             if envelope.verb.replace(verb).is_some() {
@@ -212,6 +207,11 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
         envelope.id = id.flatten();
         Ok(envelope)
     }
+}
+
+/// Reads arguments with their derived parser. Its error is left out, because it could quote a long part of the input.
+fn next_arguments<'de, A: MapAccess<'de>, T: Deserialize<'de>>(map: &mut A) -> Result<T, A::Error> {
+    map.next_value().map_err(|_| Error::custom("the request has an unknown or invalid field"))
 }
 
 /// Reads the array after `batch`, and returns the changes and their number. Changes beyond `MAX_BATCH_CHANGES` are

@@ -4,33 +4,40 @@ use super::{Action, Change, Condition, Expected, Expiry, Update, Verb, VerbName}
 use crate::id::{RequestId, write_id};
 use crate::text;
 
-/// The placeholder verb that is written for a RESP-only request. The server refuses this verb as unknown.
-const NOT_IN_JSON: &str = "resp";
-
 /// Appends a request as one line, including the line end.
-pub(super) fn write_request(out: &mut Vec<u8>, verb: &Verb, id: Option<&RequestId>, database: u8) {
+pub(crate) fn write_request(
+    out: &mut Vec<u8>,
+    verb: &Verb,
+    id: Option<&RequestId>,
+    database: Option<u8>,
+    shard: Option<u32>,
+) {
     write_verb(out, verb);
-    out.push(if matches!(verb, Verb::Batch(_)) { b']' } else { b'}' });
-    text::write_database(out, database);
+    if let Some(database) = database {
+        out.extend_from_slice(format!(",\"db\":{database}").as_bytes());
+    }
     write_id(out, id);
+    if let Some(shard) = shard {
+        out.extend_from_slice(format!(",\"shard\":{shard}").as_bytes());
+    }
     out.extend_from_slice(b"}\n");
 }
 
-/// Appends `{"verb":{"field":..`, or `{"batch":[..`, without the closing characters.
+/// Appends `{"verb":` and the arguments.
 fn write_verb(out: &mut Vec<u8>, verb: &Verb) {
     let name = verb.name();
     match verb {
-        Verb::Ping | Verb::Count | Verb::Backup | Verb::Info { section: None } => write_name(out, name.as_str()),
-        Verb::Transaction { .. } | Verb::Watch { .. } | Verb::Unwatch => write_name(out, NOT_IN_JSON),
-        Verb::Keys { .. } | Verb::ClearMatching { .. } => write_name(out, NOT_IN_JSON),
+        Verb::Batch(changes) => return write_batch(out, changes),
+        Verb::Log(request) => return text::write_serialized(out, name.as_str(), request),
+        Verb::Compact(request) => return text::write_serialized(out, name.as_str(), request),
+        Verb::Ping | Verb::Count | Verb::Backup | Verb::Forfeit | Verb::Info { section: None } => write_name(out, name),
         Verb::Info { section: Some(section) } => write_first_field(out, name, "section", section.as_bytes()),
         Verb::Auth { token } => write_first_field(out, name, "token", token.as_bytes()),
-        Verb::Clear { prefix } if prefix.is_empty() => write_name(out, name.as_str()),
+        Verb::Clear { prefix } if prefix.is_empty() => write_name(out, name),
         Verb::Clear { prefix } => write_first_field(out, name, "prefix", prefix),
         Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } | Verb::Remove { key } => {
             write_first_field(out, name, "key", key);
         }
-        Verb::Batch(changes) => write_batch(out, changes),
         Verb::Update(update) => write_update(out, update),
         Verb::Set { key, value } => write_set(out, key, value),
         Verb::SetIf { key, value, condition, old } => {
@@ -42,7 +49,7 @@ fn write_verb(out: &mut Vec<u8>, verb: &Verb) {
                 out.extend_from_slice(if *old { b",\"old\":true" } else { b",\"old\":false" });
             }
         }
-        Verb::Scan { prefix, cursor, limit, values, numbered: _ } => {
+        Verb::Scan { prefix, cursor, limit, values } => {
             write_first_field(out, name, "prefix", prefix);
             if let Some(cursor) = cursor {
                 out.extend_from_slice(b",\"cursor\":");
@@ -55,10 +62,18 @@ fn write_verb(out: &mut Vec<u8>, verb: &Verb) {
                 out.extend_from_slice(b",\"values\":false");
             }
         }
+        Verb::Watch(watch) => {
+            write_first_field(out, name, "prefix", &watch.prefix);
+            if let Some(position) = &watch.after {
+                out.extend_from_slice(b",\"after\":");
+                text::write_string(out, position);
+            }
+        }
     }
+    out.push(b'}');
 }
 
-/// Appends `{"batch":[` and the changes.
+/// Appends `{"batch":` and the array of changes.
 fn write_batch(out: &mut Vec<u8>, changes: &[Change]) {
     out.extend_from_slice(b"{\"batch\":[");
     for (position, change) in changes.iter().enumerate() {
@@ -72,6 +87,7 @@ fn write_batch(out: &mut Vec<u8>, changes: &[Change]) {
         }
         out.extend_from_slice(b"}}");
     }
+    out.push(b']');
 }
 
 /// Appends an update, without the two closing braces.
@@ -79,28 +95,27 @@ fn write_update(out: &mut Vec<u8>, update: &Update) {
     let Update { key, condition, action } = update;
     match action {
         Action::Set { value, .. } => write_set(out, key, value),
-        Action::AddDecimal { .. } | Action::Append { .. } => return write_name(out, NOT_IN_JSON),
         _ => write_first_field(out, update.name(), "key", key),
     }
     write_condition(out, condition);
     match action {
         Action::Add { by } => out.extend_from_slice(format!(",\"by\":{by}").as_bytes()),
-        Action::Expire { expiry: Expiry::Never, .. } => out.extend_from_slice(b",\"ttlMs\":null"),
-        Action::Set { expiry, .. } | Action::Expire { expiry, .. } => write_expiry(out, *expiry),
+        Action::Expire { expiry: Expiry::Never } => out.extend_from_slice(b",\"ttlMs\":null"),
+        Action::Set { expiry, .. } | Action::Expire { expiry } => write_expiry(out, *expiry),
         _ => {}
     }
 }
 
 /// Appends `{"verb":{`.
-fn write_name(out: &mut Vec<u8>, verb: &str) {
+fn write_name(out: &mut Vec<u8>, verb: VerbName) {
     out.extend_from_slice(b"{\"");
-    out.extend_from_slice(verb.as_bytes());
+    out.extend_from_slice(verb.as_str().as_bytes());
     out.extend_from_slice(b"\":{");
 }
 
 /// Appends `{"verb":{"field":..`.
 fn write_first_field(out: &mut Vec<u8>, verb: VerbName, field: &str, bytes: &[u8]) {
-    write_name(out, verb.as_str());
+    write_name(out, verb);
     text::write_field(out, field, bytes);
 }
 
@@ -125,14 +140,12 @@ fn write_condition(out: &mut Vec<u8>, condition: &Expected) {
     }
 }
 
-/// Appends the expiry. For a RESP-only expiry, writes a field name that the server refuses.
+/// Appends the expiry.
 fn write_expiry(out: &mut Vec<u8>, expiry: Expiry) {
     let (field, time) = match expiry {
         Expiry::Never => return,
         Expiry::At(time) => ("expiresAtMs", time),
         Expiry::After(time) => ("ttlMs", time),
-        Expiry::Later(time) => (NOT_IN_JSON, time),
-        Expiry::Keep => (NOT_IN_JSON, 0),
     };
     out.extend_from_slice(format!(",\"{field}\":{time}").as_bytes());
 }

@@ -13,22 +13,11 @@ use crate::response::Entry;
 const SET: Body = Body(VerbName::Set);
 
 impl Entry {
-    /// Decodes an entry of database 0 on a line of its own, such as `{"key":"k","value":"v"}`.
-    ///
-    /// # Errors
-    /// Returns a message that describes why the line is invalid.
-    pub fn decode(line: &[u8]) -> Result<Self, String> {
-        match Self::decode_in_database(line)? {
-            (entry, None | Some(0)) => Ok(entry),
-            (_, Some(database)) => Err(format!("the entry is in database {database}; only database 0 is supported")),
-        }
-    }
-
     /// Decodes an entry on a line of its own, and returns it with its field `db`, if it has one.
     ///
     /// # Errors
     /// Returns a message that describes why the line is invalid.
-    pub fn decode_in_database(line: &[u8]) -> Result<(Self, Option<u8>), String> {
+    pub fn decode(line: &[u8]) -> Result<(Self, Option<u8>), String> {
         let has_options = || "an entry has no `if`, no `old` and no `ttlMs`".to_owned();
         let (verb, database) = visit_line(line, Line).map_err(|error| cause_of(&error))?;
         let (key, value, expires_at_ms) = match verb {

@@ -79,7 +79,7 @@ mod tests {
             for line in [text, get, set] {
                 if let Some(verb) = decode(line.as_bytes()) {
                     decoded += 1;
-                    assert_eq!(parse(line.as_bytes()), Ok((verb, None, None, None)), "{line}");
+                    assert_eq!(parse(line.as_bytes()), Ok(verb.into()), "{line}");
                 }
             }
         }

@@ -46,6 +46,14 @@ pub enum VerbName {
     Info,
     /// Sends a backup of the store.
     Backup,
+    /// Streams changes.
+    Watch,
+    /// Reads the Raft log.
+    Log,
+    /// Gives up the keys of a lost shard.
+    Forfeit,
+    /// Compacts the members.
+    Compact,
 }
 
 impl VerbName {
@@ -56,5 +64,11 @@ impl VerbName {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         self.into_str()
+    }
+
+    /// Whether the verb is about a whole group. Only `kvs-client` sends these.
+    #[must_use]
+    pub const fn is_maintenance(self) -> bool {
+        matches!(self, Self::Log | Self::Forfeit | Self::Compact)
     }
 }

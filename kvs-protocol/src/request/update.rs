@@ -19,7 +19,7 @@ impl Update {
         match self.action {
             Action::Set { .. } => VerbName::Set,
             Action::Remove => VerbName::Remove,
-            Action::Add { .. } | Action::AddDecimal { .. } | Action::Append { .. } => VerbName::Add,
+            Action::Add { .. } => VerbName::Add,
             Action::Expire { .. } => VerbName::Expire,
             Action::ReadExpiry => VerbName::Ttl,
         }
@@ -77,25 +77,10 @@ pub enum Action {
         /// The number to add.
         by: i64,
     },
-    /// Adds to the key's decimal value, and returns the sum as text. A missing key counts as zero. Only RESP clients
-    /// can request this.
-    AddDecimal {
-        /// The number to add, as text.
-        by: String,
-    },
-    /// Appends bytes to the value, and returns the new length. A missing key counts as empty. Only RESP clients can
-    /// request this.
-    Append {
-        /// The bytes to append.
-        value: Vec<u8>,
-    },
-    /// Changes when the key expires. A JSON client sends `expire` and receives null, or an error if the key is missing.
-    /// A RESP client receives 1 if the expiry was changed, and 0 otherwise.
+    /// Changes when the key expires. In JSON, this is `expire`. The response is null, or an error if the key is missing.
     Expire {
         /// When the key expires.
         expiry: Expiry,
-        /// The condition that the key's current expiry must meet. JSON requests always use [`ExpiryCondition::Always`].
-        condition: ExpiryCondition,
     },
     /// Returns when the key expires, or an error if the key is missing. In JSON, this is `ttl`.
     ReadExpiry,
@@ -106,31 +91,9 @@ pub enum Action {
 pub enum Expiry {
     /// Never.
     Never,
-    /// The key keeps its current expiry. Only RESP clients can request this.
-    Keep,
     /// The key expires at this time, in milliseconds since 1970 (`expiresAtMs` in JSON). A time in the past removes the
     /// key.
     At(u64),
     /// The key expires this many milliseconds after the server runs the request (`ttlMs` in JSON).
     After(u64),
-    /// The current expiry is postponed by this many milliseconds. Only RESP clients can request this.
-    Later(u64),
-}
-
-/// The condition under which [`Action::Expire`] changes the current expiry of a key. In comparisons, "never" counts as
-/// later than any time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ExpiryCondition {
-    /// The expiry is always changed.
-    Always,
-    /// The key has no expiry.
-    Missing,
-    /// The key has an expiry.
-    Present,
-    /// The new expiry is later than the current expiry.
-    Later,
-    /// The new expiry is earlier than the current expiry.
-    Earlier,
-    /// The key has an expiry, and the new expiry is earlier.
-    PresentAndEarlier,
 }

@@ -1,9 +1,11 @@
-//! Defines the operations that a client can request, in JSON or in RESP.
+//! Defines the operations that a client can request in JSON. The most frequent Redis commands become verbs too.
 
 use super::name::VerbName;
 use super::token::Token;
-use super::update::{Condition, Expected, Update};
-use crate::pattern::Pattern;
+use super::update::{Condition, Update};
+use crate::archive::LogRequest;
+use crate::compact::CompactRequest;
+use crate::watch::Watch;
 
 /// The operation that a client requests. Keys and values are bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,8 +75,6 @@ pub enum Verb {
         limit: Option<u32>,
         /// Whether to return the values, too.
         values: bool,
-        /// Whether cursors are decimal numbers, which Redis clients need. JSON requests can't set this.
-        numbered: bool,
     },
     /// Returns the number of keys.
     Count,
@@ -85,34 +85,6 @@ pub enum Verb {
     },
     /// Reads and changes a key atomically. In JSON, this is `add`, `expire`, `ttl`, or a `set` or `rm` with options.
     Update(Box<Update>),
-    /// Runs several data operations in order and atomically. An operation that fails changes nothing. JSON clients use
-    /// a conditional [`Batch`](Self::Batch) instead.
-    Transaction {
-        /// Keys with their expected state. If a condition fails, nothing is changed, and the response is `false`.
-        conditions: Vec<(Vec<u8>, Expected)>,
-        /// The verbs to run. In an `EXEC`, a script is a nested transaction.
-        verbs: Vec<Verb>,
-        /// True for `EXEC`, false for a script. `EXEC` runs only if the connection's watched keys are unchanged, and it
-        /// continues after a verb fails. A script stops at the first error.
-        watched: bool,
-    },
-    /// Watches keys for the connection's next transaction. Available only in RESP.
-    Watch {
-        /// The keys.
-        keys: Vec<Vec<u8>>,
-    },
-    /// Stops watching all keys. Available only in RESP.
-    Unwatch,
-    /// Removes all keys that match a pattern, and returns how many were removed. Available only in RESP.
-    ClearMatching {
-        /// The pattern.
-        pattern: Pattern,
-    },
-    /// Returns all keys that match a pattern. Available only in RESP.
-    Keys {
-        /// The pattern.
-        pattern: Pattern,
-    },
     /// Returns information about the server.
     Info {
         /// The name of one section; `None` for all sections.
@@ -120,11 +92,18 @@ pub enum Verb {
     },
     /// Streams a backup of the store as a sequence of responses.
     Backup,
+    /// Streams the changes of some keys. The connection takes no further requests.
+    Watch(Box<Watch>),
+    /// Reads the Raft log. The responses have the form of a backup.
+    Log(Box<LogRequest>),
+    /// Lets a shard that has lost its data serve its slots again, without keys.
+    Forfeit,
+    /// Returns the state of the compaction of each member, and may first start one.
+    Compact(Box<CompactRequest>),
 }
 
 impl Verb {
-    /// The verb's name. A RESP-only verb returns the name of a JSON verb with the same access rules. For a transaction,
-    /// check the access rules of each of its verbs.
+    /// The verb's name.
     #[must_use]
     pub const fn name(&self) -> VerbName {
         match self {
@@ -139,22 +118,28 @@ impl Verb {
             Self::Batch(_) => VerbName::Batch,
             Self::Scan { .. } => VerbName::Scan,
             Self::Count => VerbName::Count,
-            Self::Clear { .. } | Self::ClearMatching { .. } => VerbName::Clear,
+            Self::Clear { .. } => VerbName::Clear,
             Self::Update(update) => update.name(),
-            Self::Transaction { .. } => VerbName::Batch,
-            Self::Watch { .. } => VerbName::Get,
-            Self::Unwatch => VerbName::Ping,
-            Self::Keys { .. } => VerbName::Scan,
             Self::Info { .. } => VerbName::Info,
             Self::Backup => VerbName::Backup,
+            Self::Watch(_) => VerbName::Watch,
+            Self::Log(_) => VerbName::Log,
+            Self::Forfeit => VerbName::Forfeit,
+            Self::Compact(_) => VerbName::Compact,
         }
     }
 
     /// Whether the verb is about all keys of a server. In a store with several shards, it must name its shard.
-    #[doc(hidden)]
     #[must_use]
     pub const fn covers_shard(&self) -> bool {
-        matches!(self, Self::Scan { .. } | Self::Count | Self::Clear { .. } | Self::Backup)
+        matches!(self, Self::Scan { .. } | Self::Count | Self::Clear { .. } | Self::Backup | Self::Watch(_))
+            || self.name().is_maintenance()
+    }
+
+    /// Whether the verb is about the keys of one database.
+    pub(crate) const fn needs_database(&self) -> bool {
+        !matches!(self, Self::Ping | Self::Auth { .. } | Self::Info { .. } | Self::Backup)
+            && !self.name().is_maintenance()
     }
 }
 

@@ -40,7 +40,7 @@ impl Page {
             if index > 0 {
                 out.push(b',');
             }
-            entry.encode(out);
+            entry.encode(0, out);
         }
         out.extend_from_slice(b"],\"cursor\":");
         match &self.cursor {
@@ -52,13 +52,8 @@ impl Page {
 }
 
 impl Entry {
-    /// Appends the entry to `out` as a JSON object, without a line break.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.encode_in_database(0, out);
-    }
-
-    /// Appends the entry as an export contains it: with the field `db`, unless the database is 0.
-    pub fn encode_in_database(&self, database: u8, out: &mut Vec<u8>) {
+    /// Appends the entry as a JSON object, without a line break. It has the field `db`, unless the database is 0.
+    pub fn encode(&self, database: u8, out: &mut Vec<u8>) {
         out.push(b'{');
         text::write_field(out, "key", &self.key);
         if let Some(value) = &self.value {

@@ -5,13 +5,16 @@ use std::fmt;
 use super::map::Shard;
 use crate::refusal::Refusal;
 
+/// Follows `CLUSTERDOWN` if the map has no other shard for the slot of a key.
+pub const NO_OWNER: &str = "Hash slot not served";
+
 /// A redirection. Its text is that of Redis Cluster, such as `MOVED 12182 orders-s1:4000`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moved {
     /// The slot of the key.
     pub slot: u16,
     /// The `HOST:PORT` of the owner. Cluster clients expect an IPv6 address without its brackets.
-    address: String,
+    pub address: String,
 }
 
 impl Moved {

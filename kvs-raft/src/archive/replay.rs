@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Limits, Options, Result, SyncPolicy};
+use kvs_engine::{Backend as _, Clock, Error, KvStore, KvsEngine as _, Limits, Options, Result, SyncPolicy};
 use kvs_protocol::archive::EntryName;
 
 use super::group_number;
@@ -110,7 +110,7 @@ impl Replay {
     pub fn finish(self, now: u64) -> Result<Replayed> {
         self.store.flush()?;
         let [ended, ended_by_now] = self.store.count_expired([self.position.at, now])?;
-        let keys = (self.store.count()? - ended).saturating_sub(self.store.group_keys());
+        let keys = (self.store.count(None)? - ended).saturating_sub(self.store.group_keys());
         self.store.close().map(|()| Replayed { keys, expired_keys: ended_by_now.saturating_sub(ended) })
     }
 }

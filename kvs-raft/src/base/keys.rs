@@ -18,7 +18,7 @@ pub(crate) fn count_reserved(store: &KvStore, database: u8) -> u64 {
 /// Refuses a reserved key.
 pub(crate) fn check_key(key: &[u8]) -> Result<()> {
     if key.starts_with(RESERVED_PREFIX) {
-        return Err(Error::WrongValue { reason: "keys that begin with \\0raft/ belong to the replication" });
+        return Err(Error::wrong_value("keys that begin with \\0raft/ belong to the replication"));
     }
     Ok(())
 }

@@ -105,7 +105,7 @@ impl Feature {
                 "a member of the store runs an older version, in which fields can't expire; upgrade all members"
             }
         };
-        Error::WrongValue { reason }
+        Error::wrong_value(reason)
     }
 
     /// The refusal of the first `put` if the level of a member is unknown.
@@ -128,6 +128,6 @@ impl Feature {
                  member, or remove it from replication.members"
             }
         };
-        Error::WrongValue { reason }
+        Error::wrong_value(reason)
     }
 }

@@ -12,8 +12,8 @@ use kvs_engine::feed::Event;
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::stamps::DraftStamps;
 use kvs_engine::{
-    Action, Admission, CacheUpdate, Error, GroupFacts, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing,
-    deadline,
+    Action, Admission, Backend as _, CacheUpdate, Error, GroupFacts, KvsEngine as _, Measure, Operation, Outcome, Ran,
+    Result, Work, Writing, deadline,
 };
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::{LEAD_NOTE, UPKEEP};
@@ -144,7 +144,7 @@ impl Round {
         let seals = seal::grant(node, &mut entry.messages);
         let proposal = Proposal::new(entry);
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
-            results.fill(Some(Err(Error::TooLarge { what: "log entry", bytes, limit_bytes: MAX_ENTRY_BYTES })));
+            results.fill(Some(Err(Error::TooLarge { what: Measure::LogEntry, bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);

@@ -4,21 +4,53 @@ use std::sync::Arc;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::{Admission, Error, Kind, Result};
-use kvs_protocol::refusal::{Refusal, cluster_down};
-use kvs_protocol::shards::{Moved, slot_of};
+use kvs_protocol::hand_over::Successor;
+use kvs_protocol::shards::{Moved, NO_OWNER, slot_of};
 
 use super::record::{Applied, Record, Step};
-use crate::base::intern::intern;
 
-/// The refusal of a slot that the source may have released, and that this shard has not accepted yet.
-pub(super) const ARRIVING: Error = Error::WrongValue { reason: cluster_down::ARRIVING };
+/// Why a group serves no key.
+#[derive(Clone, Copy)]
+pub(crate) enum Closure {
+    /// The shard is new.
+    NoRecord,
+    /// The shard's record may be outdated.
+    Unconfirmed,
+    /// The server has the wrong data directory.
+    OtherNumber,
+    /// The store was handed over.
+    Sealed(Successor),
+}
+
+impl Closure {
+    /// The cause, for users.
+    pub(super) fn reason(self) -> String {
+        match self {
+            Self::NoRecord => "this shard has no slots until shard 0 has reached all shards".to_owned(),
+            Self::Unconfirmed => {
+                "this shard was restored or recovered, and serves nothing until shard 0 has reached all shards"
+                    .to_owned()
+            }
+            Self::OtherNumber => "the data of this server belongs to another shard than shards.number".to_owned(),
+            Self::Sealed(to) => format!("this store was handed over to {to}; connect to that store"),
+        }
+    }
+
+    #[cold]
+    fn error(self) -> Error {
+        match self {
+            Self::Sealed(_) => Error::ReadOnly { reason: self.reason() },
+            _ => Error::ClusterDown { reason: self.reason().into() },
+        }
+    }
+}
 
 /// The keys that a member may serve at one moment.
 pub(crate) enum Fence {
     /// The group is the whole store.
     Open,
     /// The group serves no key, for this reason.
-    Closed(&'static str),
+    Closed(Closure),
     Slots(Arc<Applied>),
 }
 
@@ -50,7 +82,7 @@ impl Fence {
     /// Refuses everything if this shard serves nothing.
     #[inline]
     pub(crate) fn check_open(&self) -> Result<()> {
-        if let Self::Closed(reason) = self { Err(Error::WrongValue { reason }) } else { Ok(()) }
+        if let Self::Closed(closure) = self { Err(closure.error()) } else { Ok(()) }
     }
 
     /// Checks the keys that a request has changed.
@@ -61,11 +93,7 @@ impl Fence {
         // A rename must not carry pages into or out of a copy. A member that lags may not have refused it yet.
         let has = |moves| request.keys().any(|(key, _)| plan.slots.contains(slot_of_stored(key)) == moves);
         let stores_collection = request.keys().any(|(_, kind)| kind.is_some_and(|kind| kind != Kind::String));
-        if stores_collection && has(true) && has(false) {
-            Err(Error::WrongValue { reason: Refusal::CrossSlot.opening() })
-        } else {
-            Ok(())
-        }
+        if stores_collection && has(true) && has(false) { Err(Error::CrossSlot) } else { Ok(()) }
     }
 
     /// Whether no record was applied between two fences.
@@ -80,9 +108,10 @@ impl Fence {
 
 fn refusal(record: &Record, slot: u16) -> Error {
     if matches!(&record.step, Some(Step::Importing { plan, is_complete: true, .. }) if plan.slots.contains(slot)) {
-        return ARRIVING;
+        return Error::SlotArriving;
     }
-    let owner = record.map.owner(slot).filter(|owner| owner.number != record.number);
-    let moved = owner.map(|owner| intern(Moved::to(slot, owner).to_string()));
-    Error::WrongValue { reason: moved.unwrap_or(cluster_down::NO_OWNER) }
+    match record.map.owner(slot).filter(|owner| owner.number != record.number) {
+        Some(owner) => Error::Moved { slot, address: Moved::to(slot, owner).address },
+        None => Error::ClusterDown { reason: NO_OWNER.into() },
+    }
 }

@@ -121,7 +121,7 @@ impl Frontend {
         (is_unchanged && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
     }
 
-    /// Implements [`KvsEngine::read_confirmed`](kvs_engine::KvsEngine::read_confirmed), with the checks of
+    /// Implements [`Backend::read_confirmed`](kvs_engine::Backend::read_confirmed), with the checks of
     /// [`read`](Self::read).
     pub(crate) fn read_confirmed(&self, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
         let Some(conditions) = self.conditions(Counters::of_keys(keys)) else { return false };

@@ -5,7 +5,7 @@ use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::lanes::{Barrier, Choice, Lane, LaneId, Lanes, OVERTAKEN, Place};
+use kvs_engine::lanes::{Barrier, Choice, Lane, LaneId, Lanes, Place};
 use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 
@@ -289,10 +289,10 @@ impl PendingBatch {
             let result = match fate {
                 Fate::Ran(result) => result,
                 _ if may_have_written => Err(Error::OutcomeUnknown),
-                _ if waiter.completion.lane().is_some() => Err(OVERTAKEN),
+                _ if waiter.completion.lane().is_some() => Err(Error::Overtaken),
                 _ => Err(Error::NoLeader),
             };
-            has_failed |= matches!(result, Err(Error::OutcomeUnknown | Error::NoLeader)) || result == Err(OVERTAKEN);
+            has_failed |= matches!(result, Err(Error::OutcomeUnknown | Error::NoLeader | Error::Overtaken));
             waiter.complete(result);
         }
         self.waiters.reverse();

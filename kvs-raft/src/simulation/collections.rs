@@ -10,7 +10,7 @@ use kvs_engine::database::{PAGES, TRASH};
 use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
 use kvs_engine::head::has_journal;
 use kvs_engine::{
-    Action, Draft, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Limits, Operation, Outcome, WRONG_TYPE,
+    Action, Backend as _, Draft, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Limits, Operation, Outcome,
 };
 
 use super::bank::{ELEMENT_BYTES, Script};
@@ -104,14 +104,14 @@ fn a_replaced_or_expired_collection_leaves_no_page_on_any_member() {
         // The set follows the first collection of the store before that collection is applied.
         let (pushed, replaced) = join(servers.run(leader, push(0)), servers.execute(leader, set())).await;
         assert_eq!((pushed, replaced), (number(1), Some(Ok(Outcome::Done))));
-        assert_eq!(servers.run(leader, push(0)).await, Some(Err(WRONG_TYPE)));
+        assert_eq!(servers.run(leader, push(0)).await, Some(Err(Error::WrongType)));
         servers.execute(leader, Operation::Remove { key: b"list".into() }).await;
 
         // The one page of that list was freed at once. A longer list leaves its pages to the trash.
         assert_eq!(join_all((0..17).map(|_| servers.run(leader, push(0)))).await.pop(), Some(number(17)));
         assert_eq!(servers.execute(leader, expire(10)).await, Some(Ok(Outcome::Stored(true))));
         let get = || servers.execute(leader, Operation::Get { key: b"list".into() });
-        assert_eq!(get().await, Some(Err(WRONG_TYPE)));
+        assert_eq!(get().await, Some(Err(Error::WrongType)));
         servers.times[leader].store(10, Ordering::Relaxed);
         assert_eq!(get().await, Some(Ok(Outcome::Value(None))));
         servers.compare_stores().await;

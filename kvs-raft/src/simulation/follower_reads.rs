@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::{join, join_all};
-use kvs_engine::lanes::OVERTAKEN;
-use kvs_engine::{Operation, Outcome, Result, Work};
+use kvs_engine::{Error, Operation, Outcome, Result, Work};
 use openraft::Instant as _;
 use serde_json::value::to_raw_value;
 
@@ -153,7 +152,7 @@ fn after_a_crash_no_read_is_repeated_behind_a_write_of_another_key() {
         platform::set_conditions(Conditions { round_trip: ms(50), ..Conditions::default() });
         let mut reads = reads_before_writes(servers, (leader + 1) % 3, servers.kill(leader)).await;
         reads.dedup();
-        assert_eq!(reads, [Ok(value("old")), Err(OVERTAKEN), Ok(value("old"))].map(Some));
+        assert_eq!(reads, [Ok(value("old")), Err(Error::Overtaken), Ok(value("old"))].map(Some));
     });
 }
 

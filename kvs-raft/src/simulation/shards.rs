@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join;
-use kvs_engine::{Error, Operation, Outcome, Work};
+use kvs_engine::{Operation, Outcome, Work};
 use kvs_protocol::shards::Move;
 use kvs_testing::sized;
 use openraft::Instant as _;
@@ -181,9 +181,9 @@ fn get(key: &str) -> Work {
     Work::Operation(Operation::Get { key: key.into() })
 }
 
-fn refusal(result: Option<kvs_engine::Result<Outcome>>) -> &'static str {
-    let Some(Err(Error::WrongValue { reason })) = result else { panic!("{result:?}") };
-    reason
+fn refusal(result: Option<kvs_engine::Result<Outcome>>) -> String {
+    let Some(Err(error)) = result else { panic!("{result:?}") };
+    error.to_string()
 }
 
 // With two shards, the key `b` is on shard 0, and `a` is on shard 1.

@@ -15,7 +15,8 @@ use std::time::Duration;
 use futures::{FutureExt as _, Stream, TryStreamExt as _};
 use kvs_engine::feed::Event;
 use kvs_engine::{
-    Error, Held, KeyIterator, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps, TimedChanges,
+    Backend as _, Error, Held, KeyIterator, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps,
+    TimedChanges,
 };
 use kvs_protocol::channels::{NOTES, RECEIPTS, SEAL_NOTE};
 use kvs_protocol::hand_over::HandOver;

@@ -3,9 +3,8 @@
 
 use kvs_engine::{Error, Outcome, Result, text};
 use kvs_protocol::refusal::Refusal;
+use kvs_protocol::shards::Moved;
 use serde::{Deserialize, Serialize};
-
-use crate::base::intern::intern;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -18,8 +17,13 @@ pub(crate) enum WireResult {
     ExpiresAt(Option<u64>),
     All(Vec<WireResult>),
     KeyNotFound,
+    /// The message of an error that the request itself has caused.
     WrongValue(String),
-    TooLarge { what: String, bytes: usize, limit_bytes: usize },
+    TooLarge {
+        what: String,
+        bytes: usize,
+        limit_bytes: usize,
+    },
     NoSpace,
     NoLeader,
     OutcomeUnknown,
@@ -37,9 +41,18 @@ impl From<Result<Outcome>> for WireResult {
             Ok(Outcome::ExpiresAt(time)) => Self::ExpiresAt(time),
             Ok(Outcome::All(results)) => Self::All(results.into_iter().map(Self::from).collect()),
             Err(Error::KeyNotFound) => Self::KeyNotFound,
-            Err(Error::WrongValue { reason }) => Self::WrongValue(reason.to_owned()),
+            Err(
+                error @ (Error::WrongValue { .. }
+                | Error::WrongType
+                | Error::Overtaken
+                | Error::Moved { .. }
+                | Error::ClusterDown { .. }
+                | Error::SlotArriving
+                | Error::CrossSlot
+                | Error::ReadOnly { .. }),
+            ) => Self::WrongValue(error.to_string()),
             Err(Error::TooLarge { what, bytes, limit_bytes }) => {
-                Self::TooLarge { what: what.to_owned(), bytes, limit_bytes }
+                Self::TooLarge { what: what.to_string(), bytes, limit_bytes }
             }
             Err(Error::NoSpace) => Self::NoSpace,
             // `Closed` means that the leader stopped before it began the operation, so the client can retry.
@@ -61,22 +74,41 @@ impl From<WireResult> for Result<Outcome> {
             WireResult::ExpiresAt(time) => Ok(Outcome::ExpiresAt(time)),
             WireResult::All(results) => Ok(Outcome::All(results.into_iter().map(Self::from).collect())),
             WireResult::KeyNotFound => Err(Error::KeyNotFound),
-            WireResult::WrongValue(reason) => Err(Error::WrongValue { reason: intern(reason) }),
-            WireResult::TooLarge { what, bytes, limit_bytes } => {
-                Err(Error::TooLarge { what: intern(what), bytes, limit_bytes })
-            }
+            WireResult::WrongValue(message) => Err(error_with_message(message)),
+            WireResult::TooLarge { what, bytes, limit_bytes } => Err(match what.parse() {
+                Ok(what) => Error::TooLarge { what, bytes, limit_bytes },
+                Err(_) => {
+                    Error::WrongValue { reason: format!("{what} is larger than the limit of {limit_bytes}").into() }
+                }
+            }),
             WireResult::NoSpace => Err(Error::NoSpace),
             WireResult::NoLeader => Err(Error::NoLeader),
             WireResult::OutcomeUnknown => Err(Error::OutcomeUnknown),
-            // A variant of its own would be unknown to older members.
             WireResult::Failed(cause) if Refusal::of(&cause) == Some(Refusal::TooManyFiles) => Err(Error::TooManyFiles),
             WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
         }
     }
 }
 
+/// Reads the message of a [`WireResult::WrongValue`].
+fn error_with_message(message: String) -> Error {
+    if let Some(Moved { slot, address }) = Moved::parse(&message) {
+        return Error::Moved { slot, address };
+    }
+    if let Some(reason) = Refusal::ClusterDown.detail(&message) {
+        return Error::ClusterDown { reason: reason.to_owned().into() };
+    }
+    if let Some(reason) = Refusal::ReadOnly.detail(&message) {
+        return Error::ReadOnly { reason: reason.to_owned() };
+    }
+    let fixed = [Error::WrongType, Error::CrossSlot, Error::Overtaken];
+    fixed.into_iter().find(|error| error.to_string() == message).unwrap_or(Error::WrongValue { reason: message.into() })
+}
+
 #[cfg(test)]
 mod tests {
+    use kvs_engine::Measure;
+
     use super::*;
 
     #[test]
@@ -86,8 +118,14 @@ mod tests {
             Ok(Outcome::Value(None)),
             Ok(Outcome::Value(Some(vec![b'a', 0xff]))),
             Ok(Outcome::All(vec![Ok(Outcome::Number(-7)), Err(Error::KeyNotFound), Ok(Outcome::ExpiresAt(Some(9)))])),
-            Err(Error::WrongValue { reason: "value is not a valid float" }),
-            Err(Error::TooLarge { what: "value", bytes: 3, limit_bytes: 2 }),
+            Err(Error::wrong_value("value is not a valid float")),
+            Err(Error::TooLarge { what: Measure::Value, bytes: 3, limit_bytes: 2 }),
+            Err(Error::WrongType),
+            Err(Error::Overtaken),
+            Err(Error::Moved { slot: 7, address: "::1:4000".into() }),
+            Err(Error::ClusterDown { reason: "Hash slot not served".into() }),
+            Err(Error::CrossSlot),
+            Err(Error::ReadOnly { reason: "connect to that store".into() }),
             Err(Error::NoSpace),
             Err(Error::TooManyFiles),
             Err(Error::OutcomeUnknown),
@@ -95,7 +133,8 @@ mod tests {
         for result in results {
             let text = serde_json::to_string(&WireResult::from(result.clone())).unwrap();
             let again: Result<Outcome> = serde_json::from_str::<WireResult>(&text).unwrap().into();
-            assert_eq!(again, result, "{text}");
+            // Errors with the same message are equal, whatever their variants.
+            assert_eq!(format!("{again:?}"), format!("{result:?}"), "{text}");
         }
     }
 }

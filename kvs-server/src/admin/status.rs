@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Instant;
 
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 use kvs_protocol::status::{self, Status};
 use kvs_protocol::version::commit;
 
@@ -41,7 +41,7 @@ pub(crate) struct AdminState {
 pub(crate) struct OpenState {
     pub(crate) opened: Opened,
     pub(crate) volume: Arc<Volume>,
-    pub(crate) store: Weak<dyn Store>,
+    pub(crate) store: Weak<dyn Backend>,
     pub(crate) shared: Weak<Shared>,
     pub(crate) queues: Queues,
 }

@@ -7,9 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use kvs_engine::dynamic::Store;
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{Error, KvStore, Limits, Options};
+use kvs_engine::{Backend, Error, KvStore, Limits, Options};
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 
@@ -85,7 +84,11 @@ impl DataDirArguments {
 
     /// Opens the store. With `Mode::Read`, the engine `kvs` does not create, change or remove any file. If a server has
     /// the store open, the error suggests `client_command`, the equivalent command of `kvs-client`.
-    pub(super) fn open(self, mode: Mode, client_command: Option<&'static str>) -> Result<Arc<dyn Store>, ServerError> {
+    pub(super) fn open(
+        self,
+        mode: Mode,
+        client_command: Option<&'static str>,
+    ) -> Result<Arc<dyn Backend>, ServerError> {
         let data_dir = self.choose_store()?;
         if mode == Mode::Write && data_dir.is_backup() {
             let cause = format!(
@@ -97,7 +100,7 @@ impl DataDirArguments {
         // The server's settings are unknown here, so commands allow the largest values and never compact.
         let limits = Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() };
         let options = Options { limits, compaction_threshold_bytes: u64::MAX, ..Options::default() };
-        let shared = |store: KvStore| -> Arc<dyn Store> { Arc::new(store) };
+        let shared = |store: KvStore| -> Arc<dyn Backend> { Arc::new(store) };
         let opened = match (data_dir.engine, mode) {
             (EngineName::Kvs, Mode::Read) => {
                 KvStore::open_to_read(&data_dir.path, options).map(shared).map_err(Into::into)

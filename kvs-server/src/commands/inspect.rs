@@ -6,9 +6,9 @@ use std::io::Write;
 use std::sync::OnceLock;
 
 use clap::{Args, ValueEnum};
+use kvs_engine::Backend;
 use kvs_engine::backup::{GROUP_KEYS, is_of_group};
 use kvs_engine::database::{OWN, split};
-use kvs_engine::dynamic::Store;
 use kvs_engine::moving::SHARD_KEY;
 use kvs_objects::selection::Selection;
 use kvs_protocol::queues::queue_of_held;
@@ -82,7 +82,7 @@ impl Dump {
     }
 }
 
-fn print_all(store: &dyn Store, accepted: &[Loss], out: &mut dyn Write) -> Result<Verdict, ServerError> {
+fn print_all(store: &dyn Backend, accepted: &[Loss], out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let libraries: BTreeMap<String, IgnoredAny> = read_json(store, [OWN, b"functions"].concat())?.unwrap_or_default();
     let verdict = print(store, &|_, _| true, true, None, out)?;
 
@@ -94,7 +94,7 @@ fn print_all(store: &dyn Store, accepted: &[Loss], out: &mut dyn Write) -> Resul
 }
 
 fn print_prefix(
-    store: &dyn Store,
+    store: &dyn Backend,
     prefix: &[u8],
     accepted: &[Loss],
     out: &mut dyn Write,
@@ -128,7 +128,7 @@ fn report(loss: Loss, accepted: &[Loss], description: String) -> Result<(), Serv
 
 /// Prints the keys that `is_wanted` accepts with their databases, and closes the store.
 fn print(
-    store: &dyn Store,
+    store: &dyn Backend,
     is_wanted: &dyn Fn(u8, &[u8]) -> bool,
     values: bool,
     limit: Option<u64>,

@@ -3,17 +3,16 @@
 use std::borrow::Cow;
 use std::sync::mpsc;
 
-use kvs_engine::dynamic::Store;
-use kvs_engine::{Completion, Draft, Error, Outcome, Program};
+use kvs_engine::{Backend, Completion, Draft, Error, Outcome, Program, Work};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::error::ServerError;
 
 /// The JSON under a stored key; `None` if the key is missing.
-pub(super) fn read_json<T: DeserializeOwned>(store: &dyn Store, key: Vec<u8>) -> Result<Option<T>, ServerError> {
+pub(super) fn read_json<T: DeserializeOwned>(store: &dyn Backend, key: Vec<u8>) -> Result<Option<T>, ServerError> {
     let (sender, receiver) = mpsc::channel();
-    store.run(Box::new(Read(key)), Completion::call(move |result| drop(sender.send(result))));
+    store.enqueue(Work::Program(Box::new(Read(key))), Completion::call(move |result| drop(sender.send(result))));
     store.kick();
     let Outcome::Value(Some(text)) = receiver.recv().map_err(|_| Error::Closed)?? else { return Ok(None) };
     serde_json::from_slice(&text).map_err(|error| ServerError::io("cannot read a record of the store", error.into()))

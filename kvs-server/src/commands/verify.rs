@@ -5,9 +5,8 @@ use std::io::Write;
 use std::path::Path;
 
 use clap::Args;
-use kvs_engine::Scan;
-use kvs_engine::dynamic::Store;
 use kvs_engine::verify::{FindingKind, Report};
+use kvs_engine::{Backend, Scan};
 use kvs_objects::Location;
 use kvs_objects::shards::{PartList, part_name};
 use kvs_protocol::names::EngineName;
@@ -100,7 +99,7 @@ fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::i
 }
 
 /// Checks a sled store by reading all its entries and elements, because sled has no verification of its own.
-fn read_all(store: &dyn Store, is_json: bool, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+fn read_all(store: &dyn Backend, is_json: bool, out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let entries =
         kvs_engine::dump::for_each_line::<ServerError>(store, Scan::default(), &|_| true, u64::MAX, &mut |_| Ok(()))?;
     store.close()?;

@@ -91,9 +91,7 @@ impl Dispatcher {
         if gives_up {
             shared.metrics.pool.refused();
             for (_, work) in &mut pipeline.waiting {
-                if matches!(work, Task::Maintain(_) | Task::Compact(_))
-                    || work.request().is_some_and(|request| !request.has_taken_effect())
-                {
+                if work.request().is_some_and(|request| !request.has_taken_effect()) {
                     *work = Task::Refuse(queue_is_full());
                 }
             }

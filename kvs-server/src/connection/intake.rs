@@ -250,14 +250,15 @@ impl Intake {
                     }
                     buffers.pipeline.push(Task::Run(request), format, now);
                 }
-                Received::Json(request, shard, format) => {
-                    if archiver::reads_log(&request) {
+                Received::Json { verb, database, shard, format } => {
+                    if archiver::reads_log(&verb) {
                         buffers.pipeline.responses.activity.set_may_be_archiver();
                     }
                     // The handler refuses a client that has not authenticated, and tells it nothing about shards.
                     let own = self.client.shared.handler.server_info().shards.as_deref();
-                    let checked = if is_authenticated { shards::check(&request, shard, own) } else { Ok(()) };
-                    buffers.pipeline.push(checked.map_or_else(Task::Refuse, |()| request), format, now);
+                    let checked = if is_authenticated { shards::check(&verb, shard, own) } else { Ok(()) };
+                    let task = checked.map_or_else(Task::Refuse, |()| Task::Run(Request::Verb(verb, database)));
+                    buffers.pipeline.push(task, format, now);
                 }
                 Received::Refused(error, format) => buffers.pipeline.push(Task::Refuse(error), format, now),
                 Received::Unsupported(name, request, format) => {
@@ -302,7 +303,7 @@ impl Intake {
     fn refuse_during_shutdown(&mut self, buffers: &mut Buffers, received: Received, now: Instant) {
         match received {
             Received::Nothing => {}
-            Received::Json(_, _, format) => {
+            Received::Json { format, .. } => {
                 let error = WireError::new(ErrorCode::ShuttingDown, "the server is shutting down; connect again");
                 self.end_with(buffers, CloseReason::Drain, error, format, now);
             }

@@ -10,8 +10,6 @@ use std::time::Instant;
 
 use kvs_commands::Request;
 use kvs_engine::{Complete as _, DiskRead};
-use kvs_protocol::compact::CompactRequest;
-use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
@@ -61,19 +59,6 @@ impl Job {
                 .pop_front_if(|next| next.0.is_confirmed == is_confirmed && admission.may_begin(next))
             {
                 Some((request, Task::Run(work))) => (request, work),
-                Some((request, Task::Maintain(work))) => {
-                    let number = *self.current.insert(request.number);
-                    self.responses.begin(request, now);
-                    return match work {
-                        Maintenance::Log(_) => self.maintain(number, work),
-                        Maintenance::Forfeit {} => self.run_slowly(move |job| job.maintain(number, work)),
-                    };
-                }
-                Some((request, Task::Compact(work))) => {
-                    let number = *self.current.insert(request.number);
-                    self.responses.begin(request, now);
-                    return self.run_slowly(move |job| job.compact(number, work));
-                }
                 Some((request, Task::Refuse(error))) => {
                     self.responses.refuse(request, error, now);
                     continue;
@@ -111,18 +96,6 @@ impl Job {
 
     fn do_request(&mut self, number: u64, work: Request) {
         self.handler.handle(work, number, &self.session, &self.responses);
-        self.current = None;
-    }
-
-    fn maintain(&mut self, number: u64, work: Maintenance) {
-        let peer = self.responses.peer(self.session.token_name());
-        self.responses.finish(number, self.handler.maintain(work, &self.session, &peer));
-        self.current = None;
-    }
-
-    fn compact(&mut self, number: u64, work: CompactRequest) {
-        let peer = self.responses.peer(self.session.token_name());
-        self.responses.finish(number, self.handler.compact(work, &self.session, &peer));
         self.current = None;
     }
 

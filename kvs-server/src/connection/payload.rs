@@ -24,14 +24,14 @@ pub(super) fn payload_bytes(request: &Request) -> usize {
                 Change::Update(update) => size_of::<Change>() + update_bytes(update),
             })
             .sum(),
-        _ => 0,
+        Verb::Watch(watch) => watch.prefix.len(),
+        Verb::Ping | Verb::Count | Verb::Backup | Verb::Log(_) | Verb::Forfeit | Verb::Compact(_) => 0,
     }
 }
 
 fn update_bytes(update: &Update) -> usize {
     let value = match &update.action {
-        Action::Set { value, .. } | Action::Append { value } => value.len(),
-        Action::AddDecimal { by } => by.len(),
+        Action::Set { value, .. } => value.len(),
         Action::Remove | Action::Add { .. } | Action::Expire { .. } | Action::ReadExpiry => 0,
     };
     size_of::<Update>() + update.key.len() + expected_bytes(&update.condition) + value

@@ -10,7 +10,6 @@ use std::time::Instant;
 
 use kvs_engine::Completion;
 use kvs_protocol::Verb;
-use kvs_protocol::maintenance::Maintenance;
 
 use super::payload::payload_bytes;
 use super::subscribing::Subscribing;
@@ -60,8 +59,6 @@ impl Pipeline {
     pub(super) fn push(&mut self, work: Task, format: ResponseFormat, received: Instant) {
         let ((operation, weight), payload_bytes, is_barrier) = match &work {
             Task::Run(request) => (request.label(), payload_bytes(request), request.is_barrier()),
-            Task::Maintain(Maintenance::Log(_)) | Task::Compact(_) => ((Label::Backup, 1), 0, true),
-            Task::Maintain(Maintenance::Forfeit {}) => ((Label::Info, 1), 0, true),
             Task::Refuse(error) => ((Label::Invalid, 1), error.message.len(), false),
         };
         let (is_write, bytes) = (work.request().is_some_and(Request::is_write), REQUEST_OVERHEAD_BYTES + payload_bytes);

@@ -6,16 +6,13 @@
 use kvs_commands::json::{Shape, store_keys_in};
 use kvs_commands::{Accepted, Format, Reads, Request, Session, VALUE_LIMIT_ADVICE};
 use kvs_engine::PlainSet;
-use kvs_protocol::compact::CompactRequest;
-use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::resp::{ProtocolError, Splitter};
-use kvs_protocol::watch::Watch;
 use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
 
 use super::subscribing;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::protocol::{NO_HTTP, Protocol, without_preamble};
-use crate::responses::pending::{ResponseFormat, Task};
+use crate::responses::pending::ResponseFormat;
 
 /// Maximum amount of white space before the JSON object on a line, in bytes. The reader rescans this white space after
 /// each read, so an unlimited amount would waste CPU time.
@@ -47,8 +44,13 @@ pub(super) struct RequestReader {
 /// The result of decoding one request.
 pub(super) enum Received {
     Request(Request, ResponseFormat),
-    /// A request in JSON, with the shard that it names.
-    Json(Task, Option<u32>, ResponseFormat),
+    /// A request in JSON.
+    Json {
+        verb: Verb,
+        database: u8,
+        shard: Option<u32>,
+        format: ResponseFormat,
+    },
     /// A request that gets an error.
     Refused(WireError, ResponseFormat),
     /// A Redis command that this server does not support, with its name.
@@ -68,24 +70,22 @@ impl Received {
         }
     }
 
-    /// Decodes a line that is not one of the verbs: it is a watch or a request about the group, or gets `refusal`.
-    fn of_other_line(line: &[u8], refusal: Response) -> Self {
-        let is_unknown = refusal.body.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownVerb);
-        let refusal = match is_unknown.then(|| Watch::decode_in_shard(line)).flatten().unwrap_or(Err(refusal)) {
-            Ok((watch, shard)) => {
-                let format = ResponseFormat::Json(watch.id.clone(), Shape::Whole);
-                return Self::Json(Task::Run(Request::Watch(Box::new(watch))), shard, format);
-            }
-            Err(refusal) => refusal,
+    /// Decodes a line of JSON.
+    #[inline]
+    fn of_line(line: &[u8]) -> Self {
+        let kvs_protocol::Request { mut verb, id, database, shard } = match kvs_protocol::Request::decode(line) {
+            Ok(request) => request,
+            Err(refusal) => return Self::of_invalid_line(refusal),
         };
-        let of_group = || match Maintenance::decode(line) {
-            Some(decoded) => Some(decoded.map(|(request, shard, id)| (Task::Maintain(request), shard, id))),
-            None => Some(CompactRequest::decode(line)?.map(|(request, shard, id)| (Task::Compact(request), shard, id))),
-        };
-        let refusal = match is_unknown.then(of_group).flatten().unwrap_or(Err(refusal)) {
-            Ok((task, shard, id)) => return Self::Json(task, shard, ResponseFormat::Json(id, Shape::Whole)),
-            Err(refusal) => refusal,
-        };
+        let database = database.unwrap_or(0);
+        let format = ResponseFormat::Json(id, Shape::of(&verb));
+        match store_keys_in(database, &mut verb) {
+            Ok(()) => Self::Json { verb, database, shard, format },
+            Err(error) => Self::Refused(error, format),
+        }
+    }
+
+    fn of_invalid_line(refusal: Response) -> Self {
         let mut error = refusal.body.expect_err("a refusal is an error");
         let format = ResponseFormat::json_error(refusal.id);
         if !error.code.closes_connection() {
@@ -187,16 +187,7 @@ impl RequestReader {
                 if line.trim_ascii_start().is_empty() {
                     return Some(Received::Nothing);
                 }
-                match kvs_protocol::Request::decode_in_shard(line) {
-                    Ok((kvs_protocol::Request { mut verb, id }, database, shard)) => {
-                        let format = ResponseFormat::Json(id, Shape::of(&verb));
-                        match store_keys_in(database, &mut verb) {
-                            Ok(()) => Received::Json(Task::Run(Request::Verb(verb, database)), shard, format),
-                            Err(error) => Received::Refused(error, format),
-                        }
-                    }
-                    Err(refusal) => Received::of_other_line(line, refusal),
-                }
+                Received::of_line(line)
             }
             Err(too_large) => {
                 let advice = match is_authenticated {
@@ -211,7 +202,7 @@ impl RequestReader {
             }
         };
         self.received += 1;
-        if matches!(received, Received::Json(Task::Run(Request::Verb(Verb::Auth { .. }, _)), ..)) {
+        if matches!(received, Received::Json { verb: Verb::Auth { .. }, .. }) {
             self.frames.wipe_taken();
         }
         Some(received)

@@ -18,12 +18,11 @@ use std::time::{Duration, Instant};
 use kvs_commands::Scripts;
 use kvs_engine::backup::Backup;
 use kvs_engine::storage::Storage;
-use kvs_engine::{
-    Completion, DiskRead, Draft, Error, KeyIterator, KvsEngine, MemoryEngine, Operation, Page, Scan, Stats,
-};
+use kvs_engine::{Backend, Completion, DiskRead, Draft, Error, KeyIterator, KvsEngine, MemoryEngine, Operation, Scan};
 use kvs_protocol::group_view::GroupView;
 use kvs_protocol::limits::BACKUP_PART_BYTES;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
+use kvs_testing::Double;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
@@ -75,8 +74,10 @@ impl DiskRead for LockedDisk {
     }
 }
 
-impl KvsEngine for CountingEngine {
-    const NAME: &'static str = "counts-reads";
+impl Double for CountingEngine {
+    fn inner(&self) -> &dyn Backend {
+        &self.memory
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
         if matches!(operation, Operation::Get { .. }) {
@@ -97,15 +98,11 @@ impl KvsEngine for CountingEngine {
         self.memory.submit(operation, completion);
     }
 
-    fn enqueue(&self, operation: Operation, completion: Completion) {
+    fn enqueue_operation(&self, operation: Operation, completion: Completion) {
         if self.commit_delay.is_zero() {
             return self.submit(operation, completion);
         }
         self.enqueued.lock().unwrap().push((operation, completion));
-    }
-
-    fn run(&self, program: Box<dyn kvs_engine::Program>, completion: Completion) {
-        self.memory.run(program, completion);
     }
 
     fn kick(&self) {
@@ -134,14 +131,9 @@ impl KvsEngine for CountingEngine {
         is_paged.then(|| Box::new(LockedDisk(Arc::clone(&self.disk))) as _)
     }
 
-    fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        self.memory.value_bytes_at_most(key)
-    }
-
-    fn scan(&self, scan: &Scan) -> kvs_engine::Result<Page> {
+    fn before_scan(&self, _database: Option<u8>, _scan: &Scan) {
         self.scans.fetch_add(1, Ordering::Relaxed);
         std::thread::sleep(self.read_delay);
-        self.memory.scan(scan)
     }
 
     fn backup_into(&self, target: &dyn Storage, _also: &[&str]) -> kvs_engine::Result<Backup> {
@@ -149,22 +141,6 @@ impl KvsEngine for CountingEngine {
         let bytes = vec![b'v'; BACKUP_BYTES];
         let written = target.create("00000001.log").and_then(|file| file.write_at(&bytes, 0));
         written.map(|_| Backup::default()).map_err(|error| Error::io("writing a backup", error))
-    }
-
-    fn stats(&self) -> Stats {
-        self.memory.stats()
-    }
-
-    fn flush(&self) -> kvs_engine::Result<()> {
-        self.memory.flush()
-    }
-
-    fn close(&self) -> kvs_engine::Result<()> {
-        self.memory.close()
-    }
-
-    fn fatal(&self) -> Option<Error> {
-        self.memory.fatal()
     }
 }
 
@@ -175,12 +151,12 @@ pub(crate) fn server_with(limits: Limits, credentials: Option<Credentials>) -> S
     server_of(MemoryEngine::new(), limits, credentials)
 }
 
-fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credentials>) -> Server {
+fn server_of(engine: impl Backend, limits: Limits, credentials: Option<Credentials>) -> Server {
     server_running(engine, limits, credentials, Scripts::default(), false)
 }
 
 fn server_running(
-    engine: impl KvsEngine,
+    engine: impl Backend,
     limits: Limits,
     credentials: Option<Credentials>,
     scripts: Scripts,

@@ -141,7 +141,8 @@ impl ResponseWriter {
             match reply.into_body() {
                 Ok(body) => self.finish_json(pipeline, request, times, body, now),
                 Err(Streamed::Backup(parts)) => self.backup = Some(BackupResponse { parts, request, times }),
-                Err(Streamed::Watch(watcher)) => {
+                Err(Streamed::Watch(mut watcher)) => {
+                    watcher.set_id(request.format.id());
                     pipeline.release(&request);
                     self.client.record_response(&request, times, None, self.stalled_until, now);
                     self.watch = Some(WatchResponse {

@@ -78,7 +78,7 @@ pub(super) fn list_archive(target: &Location) -> Result<Catalogue, ServerError> 
 /// The timelines of one store.
 pub(super) fn list_store(target: &Location, store: Wanted<'_>) -> Result<Catalogue, ServerError> {
     list_archive(target)?.of_store(store).map_err(|cause| {
-        ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
+        ServerError::NotRestorable(Refusal::BackupAmbiguous, format!("cannot choose a backup in {target}: {cause}"))
     })
 }
 
@@ -88,7 +88,7 @@ pub(super) fn resolve(target: &Location, catalogue: &Catalogue, until: Until) ->
 }
 
 fn refused(target: &Location, (refusal, cause): (Refusal, String)) -> ServerError {
-    ServerError::refused(refusal, format!("cannot go back with the archive in {target}: {cause}"))
+    ServerError::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
 }
 
 /// The newest complete backup of a store. Subdirectories are not searched, because they belong to other stores.
@@ -97,7 +97,7 @@ pub(super) fn newest(directory: &Location, store: Wanted<'_>) -> Result<Location
     let mut found = backups::find(directory, 0).map_err(failed("cannot list", &shown))?;
     if found.is_empty() {
         let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
-        return Err(ServerError::refused(
+        return Err(ServerError::NotRestorable(
             Refusal::BackupMissing,
             format!("{directory} holds no complete backup; {advice}"),
         ));
@@ -110,7 +110,7 @@ pub(super) fn newest(directory: &Location, store: Wanted<'_>) -> Result<Location
         .map(|(backup, origin)| Candidate { path: &backup.path, bytes: backup.bytes, origin })
         .collect();
     let chosen = origin::newest(&named, store).map_err(|cause| {
-        ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {directory}: {cause}"))
+        ServerError::NotRestorable(Refusal::BackupAmbiguous, format!("cannot choose a backup in {directory}: {cause}"))
     })?;
     Ok(found.swap_remove(chosen).location)
 }

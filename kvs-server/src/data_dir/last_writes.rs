@@ -75,7 +75,7 @@ impl LastWrites {
             "the archive lacks {lack}, which may hold {missing}; nothing was replaced; run the server and its archiver \
              until the archive has caught up, or name a time that `kvs-client backups` lists"
         );
-        Err(ServerError::refused(Refusal::TimeNotArchived, text))
+        Err(ServerError::NotRestorable(Refusal::TimeNotArchived, text))
     }
 
     /// Says how to undo the restore, if the archive has the former data.

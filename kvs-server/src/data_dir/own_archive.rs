@@ -32,7 +32,7 @@ pub(crate) fn may_restore(target: &Location, store: &str, until: Until, director
     if catalogue.timelines.is_empty() {
         return match catalogue.damage.first() {
             None => Ok(false),
-            Some(damage) => Err(ServerError::refused(
+            Some(damage) => Err(ServerError::NotRestorable(
                 Refusal::TimeNotArchived,
                 format!("cannot tell whether the archive in {target} is empty: it can't use {damage}"),
             )),
@@ -112,5 +112,5 @@ fn last_entries(catalogue: &Catalogue) -> Vec<(TimelineId, Option<u64>)> {
 }
 
 fn ambiguous(text: String) -> ServerError {
-    ServerError::refused(Refusal::BackupAmbiguous, text)
+    ServerError::NotRestorable(Refusal::BackupAmbiguous, text)
 }

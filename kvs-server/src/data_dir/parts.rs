@@ -47,7 +47,7 @@ impl Source {
 
     /// The error for a restore of several shards into one directory.
     pub(super) fn needs_shard(backup: &Location, shards: &[u32]) -> ServerError {
-        ServerError::refused(
+        ServerError::NotRestorable(
             Refusal::BackupHasShards,
             format!(
                 "{backup} is a backup of the shards {shards:?}; restore each of them into its own data directory with \

@@ -4,7 +4,7 @@
 //! Invariants:
 //! * reading the last result never blocks. A separate thread queries the file system, because a query can hang while a
 //!   network file system is unreachable. If the health probes hung too, Kubernetes would restart the server;
-//! * files that the engine itself removes are never reported; see [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
+//! * files that the engine itself removes are never reported; see [`Backend::missing_files`](kvs_engine::KvsEngine).
 
 use std::fs::{File, Metadata};
 use std::io::ErrorKind;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 use kvs_protocol::names::EngineName;
 use rustix::fs::fstatvfs;
 
@@ -56,7 +56,7 @@ impl Volume {
     pub(crate) fn watch(
         data_dir: DataDir,
         identity: Option<Identity>,
-        store: Weak<dyn Store>,
+        store: Weak<dyn Backend>,
         addr: SocketAddr,
     ) -> Arc<Self> {
         let DataDir { path, engine } = data_dir;
@@ -102,7 +102,7 @@ struct WatchedDataDir {
     opened: Option<File>,
     /// The content of the identity file when the server started.
     identity: Option<Identity>,
-    store: Weak<dyn Store>,
+    store: Weak<dyn Backend>,
     /// The `kvs-client` command that copies the data out of the running server. The log suggests it if a file is
     /// missing.
     command: String,

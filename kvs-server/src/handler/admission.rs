@@ -1,7 +1,7 @@
 //! Defines `Admission`, which decides whether the next request of a connection may begin.
 
 use kvs_commands::Request;
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 
 use super::write_coalescer;
 use super::writes::Writes;
@@ -13,7 +13,7 @@ use crate::responses::pending::{PendingRequest, WaitingRequest};
 const MAX_WRITES_OF_CONNECTION: usize = 64;
 
 pub(crate) struct Admission<'a> {
-    pub(super) store: &'a dyn Store,
+    pub(super) store: &'a dyn Backend,
     pub(super) writes: &'a Writes,
     pub(super) responses: &'a ResponseQueue,
 }

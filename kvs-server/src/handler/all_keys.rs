@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use kvs_commands::{Channels, KeyPage, Shards, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split};
-use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
-use kvs_engine::{Clock, Kind, Listing, Scan};
+use kvs_engine::{Backend, Clock, Kind, Listing, Scan};
 use kvs_protocol::archive::Flush;
 use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
@@ -28,7 +27,7 @@ type Result<T> = std::result::Result<T, WireError>;
 
 /// Access to all keys of a store.
 pub(super) struct AllKeys {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     pub(super) flushes: Arc<Flushes>,
     shards: Option<Arc<Shards>>,
     cursors: Cursors,
@@ -45,7 +44,7 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 
 impl AllKeys {
     pub(super) fn new(
-        store: Arc<dyn Store>,
+        store: Arc<dyn Backend>,
         channels: Arc<Channels>,
         server: &ServerInfo,
         log: Option<GroupLog>,
@@ -109,13 +108,13 @@ impl AllKeys {
         self.flushes.between(Some(database), || for_client(self.store.scan_kinds(Some(database), scan)))
     }
 
-    /// See [`KvsEngine::list_at_once`](kvs_engine::KvsEngine::list_at_once).
+    /// See [`Backend::list_at_once`](kvs_engine::Backend::list_at_once).
     pub(super) fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
         self.flushes.between(Some(listing.database), || for_client(self.store.list_at_once(listing)))
     }
 
     pub(super) fn count(&self, database: u8) -> Result<u64> {
-        self.flushes.between(Some(database), || for_client(self.store.count_database(database)))
+        self.flushes.between(Some(database), || for_client(self.store.count(Some(database))))
     }
 
     /// The statistics of the databases, including every write that was acknowledged before the call.
@@ -127,7 +126,7 @@ impl AllKeys {
     fn stored_stats(&self) -> Result<Vec<DatabaseStats>> {
         if self.store.database_stats().is_some() {
             // A member of a replicated store catches up before it counts.
-            return for_client(self.store.count_database(0)).map(|_| self.store.database_stats().unwrap_or_default());
+            return for_client(self.store.count(Some(0))).map(|_| self.store.database_stats().unwrap_or_default());
         }
         let mut databases = Vec::new();
         for database in 0..DATABASES {

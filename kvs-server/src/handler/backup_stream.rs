@@ -15,9 +15,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use kvs_commands::wire_error;
-use kvs_engine::Error;
-use kvs_engine::dynamic::Store;
 use kvs_engine::storage::{MemoryStorage, Storage, StorageFile};
+use kvs_engine::{Backend, Error};
 use kvs_protocol::limits::BACKUP_PART_BYTES;
 use kvs_protocol::{BackupEnd, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::{Sender, channel};
@@ -36,7 +35,7 @@ type Part = Result<BackupPart, WireError>;
 /// [`ErrorCode::Busy`] while another backup is running. An engine without backups reports [`ErrorCode::NotSupported`],
 /// either here or as the only part of the stream.
 pub(super) fn begin(
-    store: &Arc<dyn Store>,
+    store: &Arc<dyn Backend>,
     flushes: &Arc<Flushes>,
     slots: &Arc<Semaphore>,
 ) -> Result<BackupParts, WireError> {
@@ -64,7 +63,7 @@ pub(super) fn spawn(
 
 /// The error for a backup request while all backup slots are taken: `busy`, or `not_supported` if the engine does not
 /// support backups.
-fn refusal(store: &dyn Store) -> WireError {
+fn refusal(store: &dyn Backend) -> WireError {
     // Probe for backup support by requesting a backup into a target that is already locked. Every engine fails at once,
     // but only an engine without backup support returns `NotSupported`.
     let target = MemoryStorage::new();

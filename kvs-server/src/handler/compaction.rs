@@ -9,8 +9,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 
 use kvs_commands::Batch;
-use kvs_engine::Error;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, Error};
 use kvs_protocol::channels::UPLOAD_NOTE;
 use kvs_protocol::compact::CompactState;
 use tokio::sync::watch;
@@ -20,7 +19,7 @@ use crate::data_dir::set_aside;
 
 pub(super) struct Compaction {
     /// Weak, because the store passes the questions of other members here.
-    store: Weak<dyn Store>,
+    store: Weak<dyn Backend>,
     data_dir: PathBuf,
     state: watch::Sender<CompactState>,
     /// Counts the copies that have replaced the data since the last compaction began.
@@ -28,7 +27,7 @@ pub(super) struct Compaction {
 }
 
 impl Compaction {
-    pub(super) fn new(store: &Arc<dyn Store>, data_dir: PathBuf, copies: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(store: &Arc<dyn Backend>, data_dir: PathBuf, copies: Arc<AtomicU64>) -> Self {
         Self { store: Arc::downgrade(store), data_dir, state: watch::Sender::default(), copies }
     }
 
@@ -65,7 +64,7 @@ impl Compaction {
     }
 }
 
-fn compact(store: &Weak<dyn Store>, data_dir: &Path) -> CompactState {
+fn compact(store: &Weak<dyn Backend>, data_dir: &Path) -> CompactState {
     let erased = store
         .upgrade()
         .ok_or(Error::Closed)
@@ -110,7 +109,7 @@ mod tests {
     #[test]
     fn a_copy_voids_the_last_compaction_but_not_the_next_one() {
         let here = tempfile::tempdir().unwrap();
-        let store: Arc<dyn Store> = Arc::new(KvStore::open(here.path()).unwrap());
+        let store: Arc<dyn Backend> = Arc::new(KvStore::open(here.path()).unwrap());
         let copies = Arc::default();
         let compaction = Compaction::new(&store, here.path().to_owned(), Arc::clone(&copies));
 

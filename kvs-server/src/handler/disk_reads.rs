@@ -4,21 +4,20 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kvs_commands::{ReadCommand, Request, Scripts};
-use kvs_engine::DiskRead;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, DiskRead};
 
 use super::disk_queue::DiskQueue;
 use crate::access::Session;
 use crate::responses::pending::WaitingRequest;
 
 pub(crate) struct DiskReads {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     scripts: Arc<Scripts>,
     queue: DiskQueue,
 }
 
 impl DiskReads {
-    pub(super) fn new(store: Arc<dyn Store>, scripts: Arc<Scripts>) -> Self {
+    pub(super) fn new(store: Arc<dyn Backend>, scripts: Arc<Scripts>) -> Self {
         Self { store, scripts, queue: DiskQueue::default() }
     }
 

@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use kvs_commands::{Batch, Channels, FlushReply, FlushStep, Scripts, wire_error};
 use kvs_engine::database::{DATABASES, split, stored_key};
-use kvs_engine::dynamic::Store;
 use kvs_engine::flushes::FlushState;
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
-use kvs_engine::{Mutation, Scan};
+use kvs_engine::{Backend, Mutation, Operation, Scan};
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::own_batch::run_batch;
@@ -27,7 +26,7 @@ const INTERRUPTED: &str =
     "the flush was interrupted, as by a change of the leader, and some keys may remain; send it again";
 
 pub(super) struct Flushes {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     channels: Arc<Channels>,
     /// The default limits, whatever the settings of scripts.
     scripts: Arc<Scripts>,
@@ -42,7 +41,7 @@ pub(super) struct Lease {
 }
 
 impl Flushes {
-    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>) -> Arc<Self> {
+    pub(super) fn new(store: Arc<dyn Backend>, channels: Arc<Channels>) -> Arc<Self> {
         Arc::new(Self { store, channels, scripts: Arc::default(), last_idle: Default::default() })
     }
 
@@ -136,16 +135,17 @@ impl Flushes {
     fn remove_under_older_leader(&self, is_quiet: bool, database: u8, keys: &[&[u8]]) -> Result<()> {
         if is_quiet && !keys.is_empty() && self.channels.reports_removals() {
             let outcome = self.run(Batch::of_flush(database, keys, Arc::clone(&self.scripts)))?;
-            return Batch::check(outcome).map_err(|failure| WireError::new(failure.code, failure.text));
+            return Batch::check(outcome).map_err(WireError::from);
         }
         let remove = |key: &&[u8]| Mutation::Remove { key: stored_key(database, key).into_owned() };
-        self.store.write_batch(keys.iter().map(remove).collect()).map_err(|error| wire_error(&error))
+        let removal = Operation::Batch(keys.iter().map(remove).collect());
+        self.store.execute(removal).map(drop).map_err(|error| wire_error(&error))
     }
 
     /// See [`FlushReply::of`].
     fn send(&self, step: FlushStep<'_>) -> Result<Option<FlushReply>> {
         let outcome = self.run(step.to_batch(Arc::clone(&self.scripts)))?;
-        FlushReply::of(outcome).map_err(|failure| WireError::new(failure.code, failure.text))
+        FlushReply::of(outcome).map_err(WireError::from)
     }
 
     fn run(&self, batch: Batch) -> Result<kvs_engine::Outcome> {

@@ -4,15 +4,13 @@
 use std::io;
 use std::sync::Arc;
 
-use kvs_commands::{Batch, Shards, wire_error};
-use kvs_engine::dynamic::Store;
+use kvs_commands::{Batch, wire_error};
 use kvs_engine::storage::Storage;
-use kvs_engine::{Error, Outcome};
+use kvs_engine::{Backend, Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
 use kvs_protocol::channels::{
     FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE,
 };
-use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -26,35 +24,17 @@ use crate::responses::reply::Reply;
 pub(crate) type ReadLog =
     Arc<dyn Fn(Option<&EntryName>, &mut dyn FnMut(&[u8]) -> io::Result<()>) -> kvs_engine::Result<Page> + Send + Sync>;
 
-/// The error of a server without a Raft log.
-const NO_LOG: &str = "this server has no Raft log; restart it as a group of one, with the engine kvs and \
-                      --replication-members 127.0.0.1:4001 --replication-self 127.0.0.1:4001";
-
 /// The Raft log of this member.
 #[derive(Clone)]
 pub(crate) struct GroupLog {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     read: ReadLog,
     readers: Arc<Semaphore>,
 }
 
 impl GroupLog {
-    pub(super) fn new(store: &Arc<dyn Store>, read: ReadLog) -> Self {
+    pub(super) fn new(store: &Arc<dyn Backend>, read: ReadLog) -> Self {
         Self { store: Arc::clone(store), read, readers: Arc::new(Semaphore::new(MAX_LOG_READERS)) }
-    }
-
-    /// Runs a request. `log` is `None` without replication. A forfeit blocks until it is in the log.
-    pub(super) fn serve(log: Option<&Self>, request: Maintenance, shards: Option<&Shards>) -> Reply {
-        let result = match (request, log) {
-            (Maintenance::Log(_), None) => Err(WireError::new(ErrorCode::NotSupported, NO_LOG)),
-            (Maintenance::Log(request), Some(log)) => log.stream(*request),
-            (Maintenance::Forfeit {}, Some(log)) if shards.is_some_and(has_lost_data) => log.forfeit(),
-            (Maintenance::Forfeit {}, _) => {
-                let message = "this is not a shard that has lost its data; nothing was changed";
-                Err(WireError::new(ErrorCode::InvalidRequest, message))
-            }
-        };
-        result.unwrap_or_else(Reply::Refused)
     }
 
     /// Marks the place in the log after which a flush removes its first key. A full disk or a leader of an older version
@@ -70,14 +50,14 @@ impl GroupLog {
         (self.read)(None, &mut |_| Ok(())).map(drop)
     }
 
-    fn forfeit(&self) -> Result<Reply, WireError> {
+    pub(super) fn forfeit(&self) -> Result<Reply, WireError> {
         let outcome = self.note(FORFEIT_NOTE, &()).map_err(|error| wire_error(&error))?;
-        Batch::check(outcome).map_err(|failure| WireError::new(failure.code, failure.text))?;
+        Batch::check(outcome)?;
         tracing::warn!("a client has given up the keys that this shard has lost");
         Ok(Reply::Direct(Answer::Null))
     }
 
-    fn stream(&self, request: LogRequest) -> Result<Reply, WireError> {
+    pub(super) fn stream(&self, request: LogRequest) -> Result<Reply, WireError> {
         let busy = |_| WireError::new(ErrorCode::Busy, "too many clients read the log; try again later");
         let (slot, log) = (Arc::clone(&self.readers).try_acquire_owned().map_err(busy)?, self.clone());
         backup_stream::spawn(slot, move |target| log.send(&request, target).map_err(backup_stream::for_client))
@@ -118,11 +98,4 @@ impl GroupLog {
         let payload = serde_json::to_vec(note).expect("numbers and texts can be written as JSON");
         run_batch(&*self.store, Batch::of_note(channel, &payload))
     }
-}
-
-/// Whether a shard of a store with several shards serves no slot. A restored shard waits for shard 0 in the same way,
-/// but has a record of its slots, and so ignores a forfeit.
-fn has_lost_data(shards: &Shards) -> bool {
-    let status = shards.status();
-    shards.is_split() && status.map.is_none() && status.slots.is_empty()
 }

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error};
 use kvs_engine::database::DatabaseStats;
-use kvs_engine::dynamic::Store;
 use kvs_engine::stamps::NO_STAMP;
-use kvs_engine::{Completion, Listing, version_of};
+use kvs_engine::{Backend, Completion, Listing, version_of};
 use kvs_protocol::names::Role;
 use kvs_protocol::{Token, WireError};
 
@@ -21,7 +20,7 @@ use crate::waiting::Waiting;
 
 /// The server, as one connection sees it.
 pub(super) struct ConnectionHost<'a> {
-    pub(super) store: &'a dyn Store,
+    pub(super) store: &'a dyn Backend,
     pub(super) all_keys: &'a AllKeys,
     pub(super) server_info: &'a ServerInfo,
     pub(super) scripts: &'a Scripts,

@@ -4,8 +4,7 @@
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use kvs_engine::Kind;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, Kind};
 
 /// The number of keys of each type, in the order of [`Kind::ALL`].
 pub(crate) type Counts = [u64; Kind::ALL.len()];
@@ -19,7 +18,7 @@ pub(super) struct KeyTypes(Mutex<(Counts, Option<mpsc::Receiver<Counts>>)>);
 
 impl KeyTypes {
     /// The latest estimate. `spawn` runs a job on a thread that may block.
-    pub(super) fn counts(&self, store: &Arc<dyn Store>, spawn: impl FnOnce(Box<dyn FnOnce() + Send>)) -> Counts {
+    pub(super) fn counts(&self, store: &Arc<dyn Backend>, spawn: impl FnOnce(Box<dyn FnOnce() + Send>)) -> Counts {
         let (counts, running) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let receiver = running.take().unwrap_or_else(|| {
             let ((sender, receiver), store) = (mpsc::channel(), Arc::clone(store));

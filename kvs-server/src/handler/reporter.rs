@@ -5,8 +5,8 @@
 use std::sync::{Arc, Weak};
 
 use kvs_commands::{Report, Reporter, Scripts};
+use kvs_engine::Backend;
 use kvs_engine::database::DatabaseStats;
-use kvs_engine::dynamic::Store;
 use kvs_engine::feed::Feed;
 
 use super::redis_info;
@@ -15,7 +15,7 @@ use crate::waiting::Waiting;
 
 /// The references are weak, because the scripts own the reporter, and the store of a member owns the scripts.
 pub(super) struct ServerReporter {
-    pub(super) store: Weak<dyn Store>,
+    pub(super) store: Weak<dyn Backend>,
     pub(super) server_info: Weak<ServerInfo>,
     pub(super) scripts: Weak<Scripts>,
     pub(super) waiting: Weak<Waiting>,

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Shards;
-use kvs_engine::Clock;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, Clock};
 use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::group_view::GroupView;
 use kvs_protocol::status::Replication;
@@ -55,7 +54,7 @@ pub(crate) struct ServerInfo {
 
 impl ServerInfo {
     /// The reply with the `wanted` section, or with the default sections.
-    pub(super) fn info(&self, wanted: Option<&str>, store: &dyn Store, slow_log: &SlowLog) -> Reply {
+    pub(super) fn info(&self, wanted: Option<&str>, store: &dyn Backend, slow_log: &SlowLog) -> Reply {
         let mut sections = BTreeMap::new();
         for &name in wanted.as_ref().map_or(DEFAULT_SECTIONS, std::slice::from_ref) {
             let section = match name {

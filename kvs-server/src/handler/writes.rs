@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_commands::{Command, Label, Request};
-use kvs_engine::dynamic::Store;
-use kvs_engine::{Action, Completion, Operation, PlainSet, Work};
+use kvs_engine::{Action, Backend, Completion, Operation, PlainSet, Work};
 use kvs_protocol::Verb;
 use tokio::sync::Notify;
 
@@ -25,7 +24,7 @@ pub(super) struct Submission {
 }
 
 pub(crate) struct Writes {
-    store: Arc<dyn Store>,
+    store: Arc<dyn Backend>,
     is_of_group: bool,
     /// Whether the engine has queued a write that no running round has seen.
     has_queued: AtomicBool,
@@ -33,7 +32,7 @@ pub(crate) struct Writes {
 }
 
 impl Writes {
-    pub(super) fn new(store: Arc<dyn Store>, is_of_group: bool) -> Self {
+    pub(super) fn new(store: Arc<dyn Backend>, is_of_group: bool) -> Self {
         Self { store, is_of_group, has_queued: AtomicBool::new(false), leftovers: Notify::new() }
     }
 
@@ -73,13 +72,12 @@ impl Writes {
                     self.has_queued.swap(true, Ordering::AcqRel);
                 }
             }
-            Work::Operation(operation) if needs_commit => self.store.enqueue(operation, completion),
-            Work::Operation(operation) => self.store.submit(operation, completion),
-            Work::Program(program) => self.store.run(program, completion),
+            Work::Operation(operation) if !needs_commit => self.store.submit(operation, completion),
+            work => self.store.enqueue(work, completion),
         }
     }
 
-    /// The shortcut for plain sets; see [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets).
+    /// The shortcut for plain sets; see [`Backend::enqueue_sets`](kvs_engine::Backend::enqueue_sets).
     pub(super) fn submit_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
         write_coalescer::begin_write();
         self.store.enqueue_sets(sets, completion_for);

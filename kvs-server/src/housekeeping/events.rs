@@ -3,14 +3,14 @@
 
 use std::sync::Weak;
 
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 use kvs_protocol::events::EventKind;
 
 use super::seconds::next_second;
 use crate::handler::server_info::ServerInfo;
 
 /// Runs until the task is aborted.
-pub(super) async fn run(server: &ServerInfo, store: Weak<dyn Store>) {
+pub(super) async fn run(server: &ServerInfo, store: Weak<dyn Backend>) {
     let mut was_full = false;
     // The last term in which this member had a leader.
     let mut led_term = None;

@@ -10,8 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs_commands::{Depth, Scripts};
-use kvs_engine::Completion;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, Completion, Work};
 use tokio::sync::mpsc;
 
 use crate::settings::queues::Queues;
@@ -20,7 +19,7 @@ use crate::shared::Shared;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the task is aborted.
-pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>, queues: Queues) {
+pub(super) async fn run(shared: &Shared, store: Weak<dyn Backend>, queues: Queues) {
     if queues.is_empty() {
         return;
     }
@@ -44,7 +43,7 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>, queues: Queues)
 }
 
 /// Submits one read for each queue. A read that fails sends nothing.
-fn measure(store: &dyn Store, queues: Queues, scripts: &Arc<Scripts>, results: &mpsc::Sender<(u8, String, Depth)>) {
+fn measure(store: &dyn Backend, queues: Queues, scripts: &Arc<Scripts>, results: &mpsc::Sender<(u8, String, Depth)>) {
     for (database, key) in queues {
         let (batch, results) = (Depth::batch(database, key.as_bytes(), Arc::clone(scripts)), results.clone());
         let report = Completion::call(move |result| {
@@ -53,7 +52,7 @@ fn measure(store: &dyn Store, queues: Queues, scripts: &Arc<Scripts>, results: &
                 drop(results.try_send((database, key, depth)));
             }
         });
-        store.run(Box::new(batch), report);
+        store.enqueue(Work::Program(Box::new(batch)), report);
     }
     store.kick();
 }

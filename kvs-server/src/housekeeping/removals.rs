@@ -9,8 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::{Retire, Sweep};
-use kvs_engine::dynamic::Store;
-use kvs_engine::{Completion, Error, LogThrottle, Outcome, Program};
+use kvs_engine::{Backend, Completion, Error, LogThrottle, Outcome, Program, Work};
 use tokio::sync::mpsc;
 
 use super::seconds::next_second;
@@ -35,7 +34,7 @@ enum Report {
 type Reports = mpsc::UnboundedSender<Result<Report, Error>>;
 
 /// Runs until the task is aborted.
-pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>) {
+pub(super) async fn run(shared: &Shared, store: Weak<dyn Backend>) {
     let failures = LogThrottle::default();
     let (mut pause, mut step_records, mut backlog, mut is_growing) = (None, MIN_STEP_RECORDS, 0, false);
     let mut idle = Vec::new();
@@ -88,7 +87,7 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>) {
 }
 
 /// Sweeps up to `records` trash records.
-fn sweep(store: &dyn Store, records: usize, may_sweep: impl Fn() -> bool, reports: &Reports) -> Result<(), Error> {
+fn sweep(store: &dyn Backend, records: usize, may_sweep: impl Fn() -> bool, reports: &Reports) -> Result<(), Error> {
     let backlog = store.trash_records()?;
     // A send fails only after the task was aborted.
     drop(reports.send(Ok(Report::Backlog(backlog))));
@@ -108,12 +107,12 @@ fn sweep(store: &dyn Store, records: usize, may_sweep: impl Fn() -> bool, report
 
 /// Submits some programs together. Reading their results waits for them.
 fn run_part<P: Program + 'static>(
-    store: &dyn Store,
+    store: &dyn Backend,
     programs: impl IntoIterator<Item = P>,
 ) -> std::sync::mpsc::Receiver<Result<Outcome, Error>> {
     let (sender, results) = std::sync::mpsc::channel();
     for (program, sender) in programs.into_iter().zip(std::iter::repeat(sender)) {
-        store.run(Box::new(program), Completion::call(move |result| drop(sender.send(result))));
+        store.enqueue(Work::Program(Box::new(program)), Completion::call(move |result| drop(sender.send(result))));
     }
     store.kick();
     results

@@ -5,8 +5,6 @@ use std::time::Instant;
 
 use kvs_commands::json::Shape;
 use kvs_commands::{Format, Label, Request};
-use kvs_protocol::compact::CompactRequest;
-use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{RequestId, WireError};
 
 /// A request without a response.
@@ -40,9 +38,6 @@ pub(crate) struct PendingRequest {
 /// What the server does for a request.
 pub(crate) enum Task {
     Run(Request),
-    /// Serves a request about the whole group.
-    Maintain(Maintenance),
-    Compact(CompactRequest),
     Refuse(WireError),
 }
 

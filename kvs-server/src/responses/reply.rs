@@ -67,7 +67,7 @@ impl Reply {
             Self::Engine(result) => answer_of(result),
             Self::Direct(body) => Ok(body),
             Self::Refused(error) => Err(error),
-            Self::Failed(Failure { code, text }) => Err(WireError::new(code, text)),
+            Self::Failed(failure) => Err(failure.into()),
             Self::Backup(parts) => return Err(Streamed::Backup(parts)),
             Self::Watch(watcher) => return Err(Streamed::Watch(watcher)),
         })

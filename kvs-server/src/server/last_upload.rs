@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_engine::dynamic::Store;
+use kvs_engine::Backend;
 use tokio::net::TcpListener;
 use tokio::sync::SetOnce;
 use tokio::time::sleep;
@@ -55,7 +55,7 @@ impl<'a> LastUpload<'a> {
         self,
         listener: TcpListener,
         checks: ClientChecks,
-        store: &dyn Store,
+        store: &dyn Backend,
         stop: &Stop,
     ) {
         let connections = &self.shared.connections;

@@ -3,8 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use kvs_engine::Error;
-use kvs_engine::dynamic::Store;
+use kvs_engine::{Backend, Error};
 use tokio::sync::Notify;
 
 use crate::data_dir::volume::{MISSING, Volume};
@@ -62,7 +61,7 @@ pub(super) fn exit_result(volume: &Volume, engine: Result<(), Error>) -> Result<
 
 /// Waits until the engine reports that it has failed. Checks periodically, and at once after a request gets a fatal
 /// error.
-pub(super) async fn engine_failure(store: &dyn Store, fatal_error: &Notify) -> Error {
+pub(super) async fn engine_failure(store: &dyn Backend, fatal_error: &Notify) -> Error {
     loop {
         if let Some(error) = store.fatal() {
             return error;

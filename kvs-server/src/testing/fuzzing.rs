@@ -6,7 +6,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
-use kvs_engine::{KvsEngine as _, MemoryEngine};
+use kvs_engine::{KvsEngine as _, MemoryEngine, Scan};
 use kvs_protocol::group_view::GroupView;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -94,7 +94,7 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
         Guard::Token => &GUARDED,
     };
     let Bench { runtime, engine, shared, access } = &**bench;
-    engine.clear().expect("memory can be cleared");
+    remove_all_keys(engine);
     runtime.block_on(async {
         let (client, server) = tokio::io::duplex(PIPE_BYTES);
         let context = Client::new(0, Arc::clone(shared), Session::new(Arc::clone(access), None));
@@ -118,4 +118,15 @@ pub fn converse(guard: Guard, bytes: &[u8], piece_bytes: usize) -> Vec<u8> {
         tracing::trace!(?ending, "a connection ended");
         output
     })
+}
+
+fn remove_all_keys(engine: &MemoryEngine) {
+    let scan = Scan { values: false, ..Scan::default() };
+    loop {
+        let page = engine.scan(&scan).expect("memory can be read");
+        if page.entries.is_empty() {
+            return;
+        }
+        page.entries.into_iter().for_each(|entry| engine.remove(entry.key).expect("the key exists"));
+    }
 }

@@ -8,6 +8,7 @@ use kvs_commands::{Registration, Scope};
 use kvs_engine::Kind;
 use kvs_engine::database::split;
 use kvs_engine::feed::{Event, Feed, Position, Reading};
+use kvs_protocol::RequestId;
 use kvs_protocol::watch::{self, Watch, WatchLine};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, timeout_at};
@@ -19,6 +20,9 @@ const HEARTBEAT: Duration = watch::HEARTBEAT.saturating_sub(Duration::from_secs(
 #[derive(Debug)]
 pub(crate) struct Watcher {
     watch: Watch,
+    database: u8,
+    /// The id that each line repeats.
+    id: Option<RequestId>,
     /// The memory of the prefix.
     _registration: Registration,
     feed: Arc<Feed>,
@@ -41,14 +45,35 @@ pub(crate) enum End {
 }
 
 impl Watcher {
-    pub(crate) fn new(watch: Watch, registration: Registration, feed: Arc<Feed>, changes: Receiver<u64>) -> Self {
+    pub(crate) fn new(
+        watch: Watch,
+        database: u8,
+        registration: Registration,
+        feed: Arc<Feed>,
+        changes: Receiver<u64>,
+    ) -> Self {
         let interruptions = *changes.borrow();
-        Self { watch, _registration: registration, feed, changes, interruptions, position: None, due_at: None }
+        Self {
+            watch,
+            database,
+            id: None,
+            _registration: registration,
+            feed,
+            changes,
+            interruptions,
+            position: None,
+            due_at: None,
+        }
+    }
+
+    /// Makes each line repeat the id of the request.
+    pub(crate) fn set_id(&mut self, id: Option<RequestId>) {
+        self.id = id;
     }
 
     /// The database of the watch.
     pub(crate) fn scope(&self) -> Scope {
-        Scope::database(self.watch.database)
+        Scope::database(self.database)
     }
 
     /// Waits for the next lines. There may be none, if the changes that were read have other keys.
@@ -96,7 +121,7 @@ impl Watcher {
             if matches!(event, Event::Change { held: Some(held), .. } if held.is_paged()) {
                 return Err(End::Compacted);
             }
-            line.encode(self.watch.id.as_ref(), lines);
+            line.encode(self.id.as_ref(), lines);
         }
         self.position = Some(next);
         Ok(!entries.is_empty())
@@ -104,7 +129,7 @@ impl Watcher {
 
     fn write_position(&self, lines: &mut Vec<u8>) {
         if let Some(position) = &self.position {
-            WatchLine::Position(position.to_string()).encode(self.watch.id.as_ref(), lines);
+            WatchLine::Position(position.to_string()).encode(self.id.as_ref(), lines);
         }
     }
 
@@ -112,7 +137,7 @@ impl Watcher {
     fn line_of(&self, position: &Position, event: &Event) -> Option<WatchLine> {
         let Event::Change { key, held, has_expired } = event else { return None };
         let (database, key) = split(key);
-        (database == self.watch.database && key.starts_with(&self.watch.prefix)).then(|| WatchLine::Change {
+        (database == self.database && key.starts_with(&self.watch.prefix)).then(|| WatchLine::Change {
             position: position.to_string(),
             key: key.to_vec(),
             kind: held.as_ref().map(|held| held.kind.name().to_owned()),

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
-use kvs_engine::KvsEngine;
+use kvs_engine::{Backend, KvsEngine};
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, ServerError, Settings, Stop};
@@ -88,11 +88,11 @@ pub struct Embedded {
 }
 
 impl Embedded {
-    pub fn start(engine: impl KvsEngine, pool: PoolStrategy) -> Self {
+    pub fn start(engine: impl Backend, pool: PoolStrategy) -> Self {
         Self::start_with(engine, ServerConfig { pool: Some(pool), threads: Some(2), ..ServerConfig::default() })
     }
 
-    pub fn start_with(engine: impl KvsEngine, config: ServerConfig) -> Self {
+    pub fn start_with(engine: impl Backend, config: ServerConfig) -> Self {
         let free = Some(([127, 0, 0, 1], 0).into());
         let data_dir = config.data_dir.clone().unwrap_or_else(|| "of-a-test".into());
         // The default depends on the memory of the machine, unless the test has limited that of requests.

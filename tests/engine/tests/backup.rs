@@ -14,7 +14,7 @@ use kvs_engine::backup::{restore, restore_storage};
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage};
 use kvs_engine::verify::{verify, verify_storage};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
-use kvs_testing::Hooked;
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{figure, is_full, wait_until};
 
 fn options() -> Options {

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
+use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
 use support::{
     Model, Random, content_of, copy_when_prepared, data_files, figure, is_full, open_with, tiny, wait_until,

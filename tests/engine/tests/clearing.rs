@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{KvStore, KvsEngine, Mutation, Options, Scan, SyncPolicy};
+use kvs_engine::{Backend as _, KvStore, KvsEngine, Mutation, Options, Scan, SyncPolicy};
+use kvs_testing::EngineCalls as _;
 use support::recording::{Note, Player, Recording};
 use support::{Random, figure};
 
@@ -71,7 +72,7 @@ fn interrupted_clear_leaves_only_old_values_and_completed_clear_is_durable() {
                     scan.after = Some(next);
                 }
                 assert_eq!(
-                    store.count().unwrap() - u64::from(store.get("after").unwrap().is_some()),
+                    store.count(None).unwrap() - u64::from(store.get("after").unwrap().is_some()),
                     found,
                     "{context}"
                 );

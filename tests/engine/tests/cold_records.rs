@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::collection::Hash;
 use kvs_engine::storage::StorageFile;
-use kvs_engine::{Draft, KvStore, KvsEngine as _, Limits, Mutation, Options, Scan, Step};
+use kvs_engine::{Backend as _, Draft, KvStore, KvsEngine as _, Limits, Mutation, Options, Scan, Step};
+use kvs_testing::EngineCalls as _;
 use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 
@@ -82,7 +83,7 @@ fn a_page_of_a_scan_ends_after_a_few_hundred_reads_of_the_disk() {
     let scan = Scan { values: false, ..Scan::default() };
     let first = store.scan(&scan).unwrap();
     assert!(first.entries.len() < 400);
-    let rest = kvs_engine::Entries::new(store, Scan { after: first.next, ..scan });
+    let rest = store.entries_of(Scan { after: first.next, ..scan });
     assert_eq!(first.entries.len() + rest.map(Result::unwrap).count(), 600);
 }
 

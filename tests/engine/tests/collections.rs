@@ -10,7 +10,10 @@ use kvs_engine::collection::{List, rename};
 use kvs_engine::repair::{KeyLoss, Then, plan_storage};
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::verify::{FindingKind, Report, verify_storage};
-use kvs_engine::{Clock, Draft, Error, Held, Kind, KvStore, KvsEngine as _, Limits, Operation, Options, Outcome, Step};
+use kvs_engine::{
+    Backend as _, Clock, Draft, Error, Held, Kind, KvStore, KvsEngine as _, Limits, Operation, Options, Outcome, Step,
+};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::collections::{
     KINDS, MANY, add, contents_of, expire, fill, fill_with_group, filled, pages_of, sweep,
@@ -181,7 +184,7 @@ fn a_queue_that_has_filled_the_disk_drains() {
     for _ in 0..pushes * 20 {
         wait_until("a compaction has made room for a pop", || run(&store, pop).is_ok());
     }
-    assert_eq!(store.count(), Ok(0));
+    assert_eq!(store.count(None), Ok(0));
     wait_until("pushes are accepted again", || run(&store, push).is_ok());
 }
 

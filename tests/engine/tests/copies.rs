@@ -11,7 +11,7 @@ use kvs_engine::backup::Outgoing;
 use kvs_engine::cache::Cache;
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::verify::verify_storage;
-use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Options, Result};
 use kvs_testing::Hooked;
 
 use crate::support::wait_until;
@@ -100,12 +100,12 @@ fn a_stalled_copy_does_not_shrink_the_cache() {
     let (store, volume) = filled(Some(Cache { databases: vec![0], ..Cache::default() }));
     write(&store, KEYS..760, b'a');
     wait_until("the cache has its full size", || volume.free_bytes() >= VOLUME_BYTES / 4);
-    let (keys, copy) = (store.count().unwrap(), store.backup_outgoing(&[]).unwrap());
+    let (keys, copy) = (store.count(None).unwrap(), store.backup_outgoing(&[]).unwrap());
     write(&store, 760..810, b'a');
-    wait_until("the oldest keys are evicted", || store.count().unwrap() < keys + 50);
+    wait_until("the oldest keys are evicted", || store.count(None).unwrap() < keys + 50);
     // An evictor that waits for free space empties the cache in this time.
     std::thread::sleep(std::time::Duration::from_millis(200));
-    assert!(store.count().unwrap() > keys * 9 / 10);
+    assert!(store.count(None).unwrap() > keys * 9 / 10);
     receive(&copy, |_| ()).unwrap();
 }
 

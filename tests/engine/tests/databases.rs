@@ -8,7 +8,8 @@ use kvs_engine::backup::restore_storage;
 use kvs_engine::database::{DatabaseStats, stored_key};
 use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Clock, Cursor, KvStore, KvsEngine as _, Mutation, Options, Scan};
+use kvs_engine::{Backend as _, Clock, Cursor, KvStore, KvsEngine as _, Mutation, Options, Scan};
+use kvs_testing::EngineCalls as _;
 
 use crate::format::fixture::{manifest_of, parts_of};
 use crate::support::{content_of, open_with, tiny, wait_until};
@@ -53,7 +54,7 @@ fn every_kind_of_write_raises_the_version_and_every_copy_keeps_it() {
         restore_storage(&backup, &restored).unwrap();
         plan_storage(Arc::new(disk.clone())).unwrap().save_into_storage(Arc::new(repaired.clone())).unwrap();
         for copy in [disk, backup, restored, repaired] {
-            assert_eq!((version(&copy), open_with(&copy, &tiny()).unwrap().count_database(1)), (5, Ok(1)));
+            assert_eq!((version(&copy), open_with(&copy, &tiny()).unwrap().count(Some(1))), (5, Ok(1)));
         }
     }
 }
@@ -91,7 +92,7 @@ fn checkpoint_deltas_cover_all_databases() {
     await_checkpoints();
     let again = open_with(&disk.after_kill(), &options).unwrap();
     assert!(again.stats().replayed_bytes < store.stats().appended_bytes / 2);
-    assert_eq!((again.count_database(0), again.count_database(7)), (Ok(5_001), Ok(99)));
+    assert_eq!((again.count(Some(0)), again.count(Some(7))), (Ok(5_001), Ok(99)));
     assert_eq!((again.get(key(7, 0)), again.get(key(7, 1))), (Ok(None), Ok(Some(b"value".to_vec()))));
 }
 

@@ -9,7 +9,7 @@ mod support;
 
 use std::sync::Mutex;
 
-use kvs_engine::{Error, KvStore, KvsEngine, Options, SyncPolicy};
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine, Options, SyncPolicy};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::wait_until;
 

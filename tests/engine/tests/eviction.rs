@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 
 use kvs_engine::cache::{Cache, Evict, EvictionCause, Unexpiring};
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Completion, KvStore, KvsEngine as _, Options, Outcome};
+use kvs_engine::{Backend as _, Completion, KvStore, KvsEngine as _, Options, Outcome, Work};
 
 use crate::support::{open_with, wait_until};
 use crate::volume::Volume;
@@ -18,8 +18,8 @@ fn evict_to(keys: u64, foreign_mib: u64, cache: Cache) -> (u64, Option<EvictionC
     let options = Options { segment_bytes: 16 * 1024, cache, ..Options::default() };
     let store = KvStore::open_storage(Volume::new(16 << 20, foreign_mib << 20), options).unwrap();
     (0..400).for_each(|key| store.set(key.to_string(), [b'x'; 1000]).unwrap());
-    wait_until("the cache is evicted", || store.count().unwrap() <= keys);
-    (store.count().unwrap(), store.stats().eviction_cause)
+    wait_until("the cache is evicted", || store.count(None).unwrap() <= keys);
+    (store.count(None).unwrap(), store.stats().eviction_cause)
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn an_eviction_spares_a_key_that_has_no_expiry_when_it_runs() {
     let unexpiring = Unexpiring::KeptExceptStrings(vec![b"view:".to_vec()]);
     let eviction = Evict { keys: keys.map(Vec::from).into(), unexpiring };
     let (sender, result) = channel();
-    store.run(Box::new(eviction), Completion::call(move |result| drop(sender.send(result))));
+    store.enqueue(Work::Program(Box::new(eviction)), Completion::call(move |result| drop(sender.send(result))));
     store.flush().unwrap();
 
     assert_eq!(result.recv().unwrap(), Ok(Outcome::Done));

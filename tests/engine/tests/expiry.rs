@@ -11,7 +11,9 @@ use kvs_engine::backup::restore_storage;
 use kvs_engine::limits::MAX_BATCH_OPERATIONS;
 use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::{MemoryStorage, Storage as _};
-use kvs_engine::{Action, Condition, Error, Expected, Expiry, KvStore, KvsEngine as _, Operation, Options};
+use kvs_engine::{
+    Action, Backend as _, Condition, Error, Expected, Expiry, KvStore, KvsEngine as _, Operation, Options,
+};
 
 use crate::format::fixture::{self, differences, manifest_of};
 use crate::format::upgrade::directory_of;
@@ -19,7 +21,7 @@ use crate::support::read_only::ReadOnly;
 use crate::support::recording::{Note, Player, Recording};
 use crate::support::workload::{EXPIRES_AT, options, options_at};
 use crate::support::{content_of, open_with, wait_until};
-use kvs_testing::Hooked;
+use kvs_testing::{EngineCalls as _, Hooked};
 
 /// A time span in milliseconds that exceeds the minimum interval between two expiry scans of a segment.
 const LATER: u64 = 100_000;
@@ -130,7 +132,7 @@ fn expired_key_stays_missing_after_a_crash_and_a_clock_rollback() {
             let left = disk.after_power_loss(|| false);
             let again = open_with(&left, &options()).unwrap();
             assert_eq!(again.get("key").unwrap(), None, "{how}, compacted: {is_compacted}");
-            assert_eq!(again.count().unwrap(), 1, "{how}, compacted: {is_compacted}");
+            assert_eq!(again.count(None).unwrap(), 1, "{how}, compacted: {is_compacted}");
         }
     }
 }
@@ -172,11 +174,11 @@ fn expired_keys_are_missing_on_a_full_disk_and_removed_later() {
     is_full.store(true, Ordering::SeqCst);
     now.store(EXPIRES_AT, Ordering::SeqCst);
     (0..KEYS).for_each(|number| assert_eq!(store.get(key(number)).unwrap(), None));
-    assert!(store.count().unwrap() > 0, "the removals need more space than there is");
+    assert!(store.count(None).unwrap() > 0, "the removals need more space than there is");
     is_full.store(false, Ordering::SeqCst);
     wait_until("all expired keys are removed", || {
         now.fetch_add(LATER, Ordering::SeqCst);
-        store.count().unwrap() == 0
+        store.count(None).unwrap() == 0
     });
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use kvs_engine::backup::Restorer;
 use kvs_engine::storage::Storage as _;
-use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, dump};
+use kvs_engine::{Backend as _, Clock, Error, KvStore, KvsEngine as _, Options, dump};
+use kvs_testing::EngineCalls as _;
 
 use crate::support::counting::Counting;
 
@@ -49,7 +50,7 @@ fn dumped(disk: &Arc<Counting>) -> Vec<String> {
 #[test]
 fn a_restore_of_overwritten_keys_reads_the_backup_and_the_copy_once() {
     let (store, copy, bytes) = restored();
-    assert_eq!((store.count().unwrap(), store.count_expired([3, 999]).unwrap()), (LIVE_KEYS, [3, 10]));
+    assert_eq!((store.count(None).unwrap(), store.count_expired([3, 999]).unwrap()), (LIVE_KEYS, [3, 10]));
     let counts = copy.take();
     assert!(counts.reads < FEW_READS && counts.read_bytes < bytes * 12 / 10, "{counts:?}");
     assert!(store.entries("").all(|entry| entry.unwrap().value.unwrap() == [b'b'; 1000]));

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
-use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
-use kvs_testing::Hooked;
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Mutation, Options};
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{content_of, copy_when_prepared, open_with, used_bytes, wait_until};
 
 /// Whether the ballast file has its full size, which covers a compaction's output plus removal records.
@@ -53,7 +53,7 @@ fn sets_are_refused_while_the_log_checks_for_free_space() {
     store.remove("one").unwrap();
     // `clear` removes the remaining keys in batches.
     store.clear().unwrap();
-    assert_eq!(store.count().unwrap(), 0);
+    assert_eq!(store.count(None).unwrap(), 0);
 }
 
 /// On a copy-on-write file system, even overwriting preallocated zeros may fail for lack of space. The write then takes
@@ -87,7 +87,7 @@ fn write_without_space_uses_the_ballast_and_later_sets_are_refused() {
     is_full.store(false, Ordering::SeqCst);
     wait_until("there is space again", || store.set("after", "value").is_ok());
     store.close().unwrap();
-    assert_eq!(open_with(&disk, &Options::default()).unwrap().count().unwrap(), 2);
+    assert_eq!(open_with(&disk, &Options::default()).unwrap().count(None).unwrap(), 2);
 }
 
 /// A reopened store must extend its last segment to the full size before appending to it. If the disk lacks space for

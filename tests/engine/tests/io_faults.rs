@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
-use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Scan};
+use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Scan};
 use kvs_testing::Hooked;
 use kvs_testing::sized;
 use support::workload::{Change, apply, ask, changes, contents, keys_of, options};
@@ -398,6 +398,6 @@ fn scan_and_count_fail_if_pending_writes_cannot_become_durable() {
             Err(Error::Poisoned { .. }) => {}
             shown => panic!("removal: {remove}, shown: {shown:?}"),
         }
-        assert!(matches!(store.count(), Err(Error::Poisoned { .. })), "removal: {remove}");
+        assert!(matches!(store.count(None), Err(Error::Poisoned { .. })), "removal: {remove}");
     }
 }

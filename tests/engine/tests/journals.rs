@@ -6,7 +6,7 @@ use kvs_engine::backup::restore_storage;
 use kvs_engine::collection::{List, Retire};
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::verify::{FindingKind, verify_storage};
-use kvs_engine::{Draft, Error, Kind, KvStore, KvsEngine as _, Options, Outcome, Program as _, Result};
+use kvs_engine::{Backend as _, Draft, Error, Kind, KvStore, KvsEngine as _, Options, Outcome, Program as _, Result};
 use kvs_testing::sized;
 
 use crate::collections::{missing, repair, version};
@@ -104,7 +104,7 @@ fn a_flipped_bit_in_a_patch_is_found_and_repair_drops_its_collection() {
         damaged.flip_bit("00000001.log", bit);
         assert!(!verify_storage(&damaged).unwrap().is_sound());
         let (lost, repaired) = repair(&damaged);
-        assert!(lost.contains(&missing("key")) && repaired.count() == Ok(1), "{lost:?}");
+        assert!(lost.contains(&missing("key")) && repaired.count(None) == Ok(1), "{lost:?}");
     }
 }
 

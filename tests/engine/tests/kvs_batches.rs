@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Operation, Options};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::programs::run;
 use crate::support::store_with_a_shared_line;

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvs_engine::storage::{MemoryStorage, Storage};
-use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options, Scan};
-use kvs_testing::Hooked;
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine, Mutation, Options, Scan};
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{Model, is_full, used_bytes, wait_until};
 
 const NAME: &str = "CHECKPOINT";
@@ -527,7 +527,7 @@ fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
 
     let store = open();
     assert_eq!(store.get("new-0000").expect("readable"), Some("x".repeat(1_200).into_bytes()));
-    assert_eq!((store.get("old-0000").expect("readable"), store.count().expect("counted")), (None, 1_000));
+    assert_eq!((store.get("old-0000").expect("readable"), store.count(None).expect("counted")), (None, 1_000));
 }
 
 /// A transient read error makes recovery reject the checkpoint once. New segments then reuse the numbers that the

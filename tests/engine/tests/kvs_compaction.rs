@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Observer, Options, SyncPolicy};
-use kvs_testing::Hooked;
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{content_of, open_with, used_bytes, wait_until, wait_within};
 
 const EIO: i32 = 5;

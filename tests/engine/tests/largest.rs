@@ -2,7 +2,8 @@
 //! every record encoding.
 
 use kvs_engine::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
-use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Mutation, Options};
+use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Measure, Mutation, Options};
+use kvs_testing::EngineCalls as _;
 
 fn largest() -> Options {
     Options { limits: Limits { key_bytes: MAX_KEY_BYTES, value_bytes: HIGHEST_MAX_VALUE_BYTES }, ..Options::default() }
@@ -27,7 +28,7 @@ fn largest_values_round_trip_and_larger_ones_are_refused() {
     let over = vec![b'v'; HIGHEST_MAX_VALUE_BYTES + 1];
     let refused = |error: Error| {
         assert!(
-            matches!(error, Error::TooLarge { what: "value", bytes, limit_bytes }
+            matches!(error, Error::TooLarge { what: Measure::Value, bytes, limit_bytes }
                 if (bytes, limit_bytes) == (HIGHEST_MAX_VALUE_BYTES + 1, HIGHEST_MAX_VALUE_BYTES)),
             "{error}"
         );
@@ -35,7 +36,7 @@ fn largest_values_round_trip_and_larger_ones_are_refused() {
     refused(store.set("over", over.clone()).unwrap_err());
     refused(store.write_batch(vec![Mutation::Set { key: b"over".to_vec(), value: over }]).unwrap_err());
     let error = store.set(vec![b'k'; MAX_KEY_BYTES + 1], "value").unwrap_err();
-    assert!(matches!(error, Error::TooLarge { what: "key", .. }), "{error}");
+    assert!(matches!(error, Error::TooLarge { what: Measure::Key, .. }), "{error}");
     store.close().unwrap();
     drop(store);
 

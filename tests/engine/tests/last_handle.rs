@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome};
+use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Work};
 use kvs_testing::Hooked;
 use support::wait_until;
 
@@ -160,7 +160,7 @@ fn drop_last_handle_during(thread: &'static str, call: &'static str, fails: bool
         // finished.
         sender.send((result, copied.after_kill())).unwrap();
     };
-    store.enqueue(set("key"), Completion::call(on_result));
+    store.enqueue(Work::Operation(set("key")), Completion::call(on_result));
     drop(store);
     change.open();
 

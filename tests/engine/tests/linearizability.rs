@@ -16,7 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Condition, Error, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Outcome};
+use kvs_engine::{Backend as _, Condition, Error, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Outcome};
+use kvs_testing::EngineCalls as _;
 use kvs_testing::history::{Action, Event, Step, is_explained};
 use kvs_testing::sized;
 use support::slow::Slow;

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
-use kvs_engine::{KvStore, KvsEngine as _, Options};
+use kvs_engine::{Backend as _, KvStore, KvsEngine as _, Options};
 
 use crate::format::fixture::manifest_of;
 use crate::support::recording::{Player, Recording};
@@ -68,7 +68,7 @@ fn requested_compactions_leave_few_segments() {
         store.compact().unwrap();
         assert!(sequences(&disk).len() <= 6, "after {order} orders: {:?}", sequences(&disk));
     }
-    assert_eq!(store.count().unwrap(), 201);
+    assert_eq!(store.count(None).unwrap(), 201);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn automatic_compactions_leave_few_segments() {
         });
     }
     wait_until("the small segments are merged", || sequences(&disk).len() <= 6);
-    assert_eq!(store.count().unwrap(), 41);
+    assert_eq!(store.count(None).unwrap(), 41);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn a_power_loss_after_any_call_of_a_merge_loses_no_key_and_brings_none_back() {
         }
         for keeps_unsynced in [false, true] {
             let store = open_with(&player.disk.after_power_loss(|| keeps_unsynced), &on_request()).unwrap();
-            assert_eq!(store.count().unwrap(), 23, "call {call}");
+            assert_eq!(store.count(None).unwrap(), 23, "call {call}");
             assert_has(&store, 1..20);
             assert_has(&store, 21..25);
         }

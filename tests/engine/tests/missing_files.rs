@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs_engine::storage::{RealStorage, Storage, StorageFile};
-use kvs_engine::{Error, KvStore, KvsEngine as _, Options};
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Options};
 
 type Event = Box<dyn FnOnce() + Send>;
 
@@ -121,7 +121,7 @@ fn store_recovers_after_another_program_deletes_its_new_manifest() {
     }
     assert!(before_rename.lock().unwrap().is_none(), "the manifest must have been deleted");
     store.close().unwrap();
-    assert_eq!(KvStore::open(directory.path()).unwrap().count().unwrap(), 50);
+    assert_eq!(KvStore::open(directory.path()).unwrap().count(None).unwrap(), 50);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_compaction_replaces_a_missing_segment() {
     store.compact().unwrap();
     assert_eq!(store.missing_files().unwrap(), Vec::<PathBuf>::new(), "the compaction moved the records to a new file");
     store.close().unwrap();
-    assert_eq!(KvStore::open(directory.path()).unwrap().count().unwrap(), 30);
+    assert_eq!(KvStore::open(directory.path()).unwrap().count(None).unwrap(), 30);
 }
 
 /// After the close, another process may open the directory and delete files. The closed store must not report those

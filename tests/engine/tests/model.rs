@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Condition, Error, KvStore, KvsEngine, Mutation, Options, SyncPolicy};
+use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
 use proptest::collection::vec;
 use proptest::prelude::*;

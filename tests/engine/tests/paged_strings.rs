@@ -12,9 +12,10 @@ use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::verify::{FindingKind, verify_storage};
 use kvs_engine::{
-    Action, Clock, Draft, Entry, Error, Expected, Kind, KvStore, KvsEngine as _, Limits, Mutation, OpenString,
-    Operation, Options, Outcome, Result, Scan, WRONG_TYPE, dump,
+    Action, Backend as _, Clock, Draft, Entry, Error, Expected, Kind, KvStore, KvsEngine as _, Limits, Measure,
+    Mutation, OpenString, Operation, Options, Outcome, Result, Scan, dump,
 };
+use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
 
 use crate::collections::{missing, repair, version};
@@ -153,7 +154,7 @@ fn every_reader_and_every_copy_has_a_string() {
         let store = open_with(&disk, &roomy()).unwrap();
         let value = text(length);
         set_paged(&store, "key", &value);
-        assert_eq!(run(&store, |draft| List::open(draft, b"key").map(|_| Outcome::Done)), Err(WRONG_TYPE));
+        assert_eq!(run(&store, |draft| List::open(draft, b"key").map(|_| Outcome::Done)), Err(Error::WrongType));
         assert_eq!(store.database_stats().unwrap()[0].keys_by_kind, [1, 0, 0, 0, 0, 0]);
         let version = Expected::Version(store.version(b"key").unwrap());
         for condition in [version, Expected::Value(value.clone())] {
@@ -275,7 +276,7 @@ fn an_evicted_string_leaves_no_page_although_lists_are_kept() {
         store.execute(append(&number.to_string(), &text(10_000))).unwrap();
     }
     wait_until("the cache is evicted with its pages", || {
-        let keys = usize::try_from(store.count().unwrap()).unwrap();
+        let keys = usize::try_from(store.count(None).unwrap()).unwrap();
         keys < 10 && internal_keys(&store) == 3 * keys
     });
 }
@@ -290,7 +291,7 @@ fn a_paged_string_without_an_expiry_is_evicted_only_under_a_prefix() {
     for number in 0..40 {
         store.execute(append(&format!("view:{number}"), &text(10_000))).unwrap();
     }
-    wait_until("the views are evicted", || store.count().unwrap() < 10);
+    wait_until("the views are evicted", || store.count(None).unwrap() < 10);
     assert!(is_paged(&store, "log"));
 }
 
@@ -300,7 +301,7 @@ fn the_longest_value_can_be_paged_and_can_not_grow() {
     let store = open_with(&MemoryStorage::new(), &Options { limits, ..roomy() }).unwrap();
     set_paged(&store, "key", &vec![b'x'; limits.value_bytes]);
     assert!(is_paged(&store, "key"));
-    assert!(matches!(store.execute(append("key", b"x")), Err(Error::TooLarge { what: "value", .. })));
+    assert!(matches!(store.execute(append("key", b"x")), Err(Error::TooLarge { what: Measure::Value, .. })));
 }
 
 #[test]

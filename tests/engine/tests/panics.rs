@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Observer, Options};
-use kvs_testing::Hooked;
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine, Mutation, Observer, Options};
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{open_with, tiny, wait_until};
 
 #[test]

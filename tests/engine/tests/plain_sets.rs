@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Clock, Completion, Error, KvStore, KvsEngine as _, Options, Outcome, PlainSet, Result};
+use kvs_engine::{Backend as _, Clock, Completion, Error, KvStore, KvsEngine as _, Options, Outcome, PlainSet, Result};
 
 fn open(disk: &MemoryStorage, now: u64) -> KvStore {
     let options = Options { segment_bytes: 4 * 1024, clock: Clock::new(move || now), ..Options::default() };

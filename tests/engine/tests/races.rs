@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
-use kvs_testing::Hooked;
+use kvs_testing::{EngineCalls as _, Hooked};
 use support::{content_of, open_with, tiny, wait_until};
 
 const KEYS: u32 = 30;

@@ -14,6 +14,7 @@ use kvs_engine::repair::{Then, plan_storage};
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
 use kvs_engine::verify::verify_storage;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
+use kvs_testing::EngineCalls as _;
 use support::read_only::ReadOnly;
 use support::{content_of, replace, wait_until};
 

@@ -11,7 +11,8 @@ use kvs_engine::feed::Event;
 use kvs_engine::limits::DEFAULT_MAX_VALUE_BYTES;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Work, version_of,
+    Backend as _, Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Work,
+    version_of,
 };
 
 use crate::contract::programs::{Script, run};

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Clock, KvStore, KvsEngine as _, Options};
+use kvs_testing::EngineCalls as _;
 
 use crate::support::{open_with, tiny, wait_until};
 

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::verify::{FindingKind, Report, verify, verify_storage};
-use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options, SyncPolicy};
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Mutation, Options, SyncPolicy};
+use kvs_testing::EngineCalls as _;
 use support::{content_of, copy_when_prepared, line, replace};
 
 fn options() -> Options {
@@ -385,7 +386,7 @@ fn mismatched_manifest_loses_no_data() {
         assert_eq!((plan.saved_keys, plan.without_manifest), (201, true), "{plan:?}");
     }
     replace(&disk, "MANIFEST", &newest);
-    assert_eq!(open(&disk).unwrap().count().unwrap(), 201);
+    assert_eq!(open(&disk).unwrap().count(None).unwrap(), 201);
 }
 
 /// The store must keep a segment file of another store, because the user may still need that file.
@@ -417,7 +418,7 @@ fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     for number in 0..12 {
         // Two values fill a segment.
         let store = open(&disk).unwrap();
-        assert_eq!(store.count().unwrap(), number);
+        assert_eq!(store.count(None).unwrap(), number);
         store.set(number.to_string(), "x".repeat(1000)).unwrap();
         store.close().unwrap();
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use kvs_engine::storage::{MemoryStorage, Storage};
-use kvs_engine::{KvStore, KvsEngine, Mutation, Options};
+use kvs_engine::{KvStore, KvsEngine, Mutation, Operation, Options};
 use kvs_fuzz::directory::{PREFIX_BYTES, two_segments};
 
 fn main() -> io::Result<()> {
@@ -117,8 +117,14 @@ fn fill(store: &KvStore) {
         store.set(b"\xff\x00".to_vec(), b"\xfe".to_vec()),
         store.set("a", "2"),
         store.remove("b"),
-        store.write_batch(vec![set(b"c", b"3"), Mutation::Remove { key: b"a".to_vec() }, set(b"\xff", b"4")]),
-        store.write_batch((0..3_u8).map(|number| set(&[b'g', number], &[b'v'; 300])).collect()),
+        store
+            .execute(Operation::Batch(vec![
+                set(b"c", b"3"),
+                Mutation::Remove { key: b"a".to_vec() },
+                set(b"\xff", b"4"),
+            ]))
+            .map(drop),
+        store.execute(Operation::Batch((0..3_u8).map(|number| set(&[b'g', number], &[b'v'; 300])).collect())).map(drop),
     ];
     done.into_iter().collect::<Result<(), _>>().expect("in-memory writes succeed");
 }

@@ -10,7 +10,10 @@ use std::sync::{Arc, mpsc};
 use kvs_engine::database::{PAGES, stored_key};
 use kvs_engine::limits::MAX_KEY_BYTES;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Clock, Completion, KvStore, KvsEngine, MemoryEngine, Mutation, Options, Outcome, PlainSet};
+use kvs_engine::{
+    Action, Backend as _, Clock, Completion, Expected, Expiry, KvStore, KvsEngine, MemoryEngine, Mutation, Operation,
+    Options, Outcome, PlainSet,
+};
 use libfuzzer_sys::fuzz_target;
 
 /// There are few keys, so that the steps meet.
@@ -86,7 +89,10 @@ impl Pair {
                     0 => Mutation::Set { key: input.key(), value: input.value() },
                     _ => Mutation::Remove { key: input.key() },
                 });
-                assert_eq!(store.write_batch(batch.clone()), model.write_batch(batch));
+                assert_eq!(
+                    store.execute(Operation::Batch(batch.clone())).map(drop),
+                    model.execute(Operation::Batch(batch)).map(drop)
+                );
             }
             12 => {
                 let key = key(input.byte() % KEYS);
@@ -115,7 +121,13 @@ impl Pair {
         assert_eq!(result, Ok(Outcome::Done));
         for &PlainSet { key, value, lifetime_ms } in &sets[..count] {
             let result = match lifetime_ms {
-                Some(time) => self.model.set_until(key, value, self.clock.now() + time.get()),
+                Some(time) => {
+                    let action =
+                        Action::Set { value: value.to_vec(), expiry: Expiry::At(self.clock.now() + time.get()) };
+                    self.model
+                        .execute(Operation::Update { key: key.to_vec(), condition: Expected::Anything, action })
+                        .map(drop)
+                }
                 None => self.model.set(key, value),
             };
             result.expect("the store counts only valid sets");

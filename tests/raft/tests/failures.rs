@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::{Completion, KvsEngine as _, Observer, Operation, Options};
+use kvs_engine::{Backend as _, Completion, KvsEngine as _, Observer, Operation, Options};
 use kvs_raft::{Group, ReadProgram, ReplicatedStore};
 use serde_json::{Value, json};
 

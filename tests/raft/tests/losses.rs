@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use kvs_engine::{Error, KvsEngine as _};
+use kvs_engine::{Backend as _, Error, KvsEngine as _};
 use kvs_raft::leave_at_next_start;
 
 use crate::group::{Members, retry, wait_for};

@@ -5,7 +5,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Scan};
+use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Scan, Work};
+use kvs_testing::EngineCalls as _;
 
 use crate::group::{Members, retry, wait_for};
 
@@ -79,7 +80,7 @@ fn a_backup_of_any_member_restores_as_a_single_store_or_a_new_group() {
     }
     let alone = KvStore::open(directory.path().join("1")).unwrap();
     alone.leave_group().unwrap();
-    assert_eq!(alone.count().unwrap(), 1);
+    assert_eq!(alone.count(None).unwrap(), 1);
 
     let mut again = Members::new(3);
     std::fs::rename(directory.path().join("2"), again.data(0)).unwrap();
@@ -174,7 +175,7 @@ fn a_scan_and_a_version_include_the_writes_that_were_submitted_before_them() {
         let (store, key) = (members.store(number % 3), number.to_string().into_bytes());
         let (sender, written) = mpsc::channel();
         let set = Operation::Set { key: key.clone(), value: Vec::new() };
-        store.enqueue(set, Completion::call(move |result| drop(sender.send(result))));
+        store.enqueue(Work::Operation(set), Completion::call(move |result| drop(sender.send(result))));
         let scan = Scan { prefix: key.clone(), ..Scan::default() };
         let is_seen = retry(|| match number % 2 {
             0 => Ok(!store.scan(&scan)?.entries.is_empty()),

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_engine::backup::GROUP_KEYS;
-use kvs_engine::{Completion, KvsEngine as _, Operation, Options};
+use kvs_engine::{Backend as _, Completion, KvsEngine as _, Operation, Options, Work};
 use kvs_raft::{Group, ReplicatedStore, Role, ShardSettings, Wanted};
+use kvs_testing::EngineCalls as _;
 
 use crate::group::{Members, retry, wait_for};
 
@@ -36,7 +37,10 @@ fn a_direct_read_does_not_hold_beside_a_write_of_its_key() {
     wait_for("the key is idle", || read(store, b"key", || {}) == Some(Some(b"old".to_vec())));
 
     // This write begins before the read, and ends during the read.
-    store.enqueue(Operation::Set { key: b"key".to_vec(), value: b"new".to_vec() }, Completion::call(drop));
+    store.enqueue(
+        Work::Operation(Operation::Set { key: b"key".to_vec(), value: b"new".to_vec() }),
+        Completion::call(drop),
+    );
     let finish_write = || {
         store.kick();
         wait_for("the write ends", || read(store, b"key", || {}) == Some(Some(b"new".to_vec())));

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use kvs_engine::{Completion, Error, KvsEngine, MemoryEngine, Operation, Page, Result, Scan, Stats};
+use kvs_engine::{Backend, Completion, KvsEngine as _, MemoryEngine, Operation};
+
+use crate::double::{Double, Doubled};
 
 /// Called with each operation before it is applied. May block or panic.
 type Hook = dyn Fn(&Operation) + Send + Sync;
@@ -15,36 +17,18 @@ pub struct BeforeEach {
 }
 
 impl BeforeEach {
-    pub fn new(hook: impl Fn(&Operation) + Send + Sync + 'static) -> Self {
-        Self { inner: MemoryEngine::default(), hook: Arc::new(hook) }
+    pub fn engine(hook: impl Fn(&Operation) + Send + Sync + 'static) -> Doubled<Self> {
+        Doubled(Self { inner: MemoryEngine::default(), hook: Arc::new(hook) })
     }
 }
 
-impl KvsEngine for BeforeEach {
-    const NAME: &'static str = "before-each";
+impl Double for BeforeEach {
+    fn inner(&self) -> &dyn Backend {
+        &self.inner
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
         (self.hook)(&operation);
         self.inner.submit(operation, completion);
-    }
-
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.inner.scan(scan)
-    }
-
-    fn stats(&self) -> Stats {
-        self.inner.stats()
-    }
-
-    fn flush(&self) -> Result<()> {
-        Ok(())
-    }
-
-    fn close(&self) -> Result<()> {
-        self.inner.close()
-    }
-
-    fn fatal(&self) -> Option<Error> {
-        None
     }
 }

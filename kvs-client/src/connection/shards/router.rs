@@ -41,7 +41,7 @@ pub(crate) struct Layout {
 
 /// Whether a server has refused a request about all keys, because its store has several shards.
 pub(crate) fn needs_shard(error: &Error) -> bool {
-    matches!(error, Error::Refused { error, .. } if Refusal::of(&error.message) == Some(Refusal::NeedsShard))
+    matches!(error, Error::Refused { error, .. } if error.refusal == Some(Refusal::NeedsShard))
 }
 
 impl Deref for Router {

@@ -4,8 +4,7 @@ use kvs_objects::archive::TimelineId;
 use kvs_objects::archive::backlog::Unarchived;
 use kvs_objects::origin::whole_store;
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Event, LogRequest, Page};
-use kvs_protocol::maintenance::Maintenance;
-use kvs_protocol::{BackupPart, ErrorCode, WireError};
+use kvs_protocol::{BackupPart, ErrorCode, Verb, WireError};
 
 use crate::connection::session::Session;
 use crate::error::Error;
@@ -62,8 +61,7 @@ pub(super) async fn fetch(
         }
         Ok(())
     };
-    let end =
-        stream::receive_parts(session, Some(&Maintenance::Log(Box::new(request))), receive).await.map_err(explain)?;
+    let end = stream::receive_parts(session, Verb::Log(Box::new(request)), receive).await.map_err(explain)?;
     let page = serde_json::from_slice(&page).ok().filter(|_| crc32c == end.crc32c);
     page.ok_or_else(|| Error::Data(format!("the log of {} arrived damaged", session.place())))
 }

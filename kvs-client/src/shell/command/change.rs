@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
-use kvs_protocol::{Action, Answer, ErrorCode, Expected, Expiry, ExpiryCondition, Update, Verb};
+use kvs_protocol::{Action, Answer, ErrorCode, Expected, Expiry, Update, Verb};
 use serde_json::json;
 
 use crate::arguments::{SetOptions, time_left};
@@ -85,7 +85,7 @@ pub(super) async fn remove_all(
 
 /// Changes when a key expires.
 pub(super) async fn expire(session: &mut Router, key: Vec<u8>, expiry: Expiry, output: Output) -> Result<(), Error> {
-    let action = Action::Expire { expiry, condition: ExpiryCondition::Always };
+    let action = Action::Expire { expiry };
     update(session, key.clone(), action).await?;
     output.done(&about(&key, "expires", expiry != Expiry::Never))
 }

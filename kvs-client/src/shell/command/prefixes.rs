@@ -78,7 +78,7 @@ impl Survey<'_> {
         let (first, mut scanned, mut cursor) = (self.keys.len(), 0, None);
         while scanned < sample {
             let limit = Some(u32::try_from(sample - scanned).unwrap_or(PAGE_KEYS).min(PAGE_KEYS));
-            let verb = Verb::Scan { prefix: Vec::new(), cursor, limit, values: false, numbered: false };
+            let verb = Verb::Scan { prefix: Vec::new(), cursor, limit, values: false };
             let Answer::Page(Page { entries, cursor: next }) = shard.call_in(database, verb).await? else {
                 return Err(shard.unexpected("scan"));
             };

@@ -90,7 +90,7 @@ impl Encoder {
         let mut text = Vec::new();
         match (page, self.format) {
             (Page::Strings(entries), FileFormat::Jsonl) => entries.iter().for_each(|entry| {
-                entry.encode_in_database(database, &mut text);
+                entry.encode(database, &mut text);
                 text.push(b'\n');
             }),
             (Page::Strings(entries), FileFormat::Csv) => self.write_rows(database, entries, is_first, &mut text),

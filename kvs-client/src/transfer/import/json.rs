@@ -140,7 +140,7 @@ fn check_time_unit(record: &Record) -> Result<(), String> {
 }
 
 fn parse(object: &[u8]) -> Result<Entry, String> {
-    let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
+    let (entry, database) = kvs_protocol::Entry::decode(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
         let advice: &str = if has_null_value(object) {
             "the value must be a string; drop such entries with \

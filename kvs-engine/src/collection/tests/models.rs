@@ -11,7 +11,7 @@ use crate::execution::draft::{Draft, Writing};
 use crate::execution::program::Program as _;
 use crate::pages::head::Head;
 
-const UNDONE: Error = Error::WrongValue { reason: "undone" };
+const UNDONE: Error = Error::wrong_value("undone");
 
 /// Chooses positions and elements.
 struct Random(kvs_testing::Random);

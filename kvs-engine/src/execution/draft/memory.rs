@@ -3,7 +3,7 @@
 //!
 //! Invariant: only a running request has a budget. A member applies a committed entry without one.
 
-use crate::error::Result;
+use crate::error::{Measure, Result};
 use crate::interface::limits::check;
 
 /// What a request has changed and published so far.
@@ -42,9 +42,6 @@ pub struct MemoryBudget {
 }
 
 impl MemoryBudget {
-    /// The name of this limit in [`Error::TooLarge`](crate::Error::TooLarge).
-    pub const NAME: &str = "memory for the batch";
-
     /// A request may always take `granted_bytes`. If it needs more, it calls `free_bytes` once, and may take that much.
     #[must_use]
     pub fn new(needed_bytes: fn(&Footprint) -> usize, granted_bytes: usize, free_bytes: fn() -> usize) -> Self {
@@ -65,6 +62,6 @@ impl MemoryBudget {
             let held_bytes = footprint.change_bytes + footprint.message_bytes;
             self.granted_bytes = self.granted_bytes.max(free_bytes().saturating_add(held_bytes));
         }
-        check(Self::NAME, needed_bytes, self.granted_bytes)
+        check(Measure::BatchMemory, needed_bytes, self.granted_bytes)
     }
 }

@@ -100,14 +100,14 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
         Action::Remove => draft.remove(&key).map(Outcome::Stored),
         Action::Add { by } => {
             let old = old.map_or(Some(0), |old| parse_integer(&old));
-            let old = old.ok_or(wrong("value is not an integer or out of range"))?;
-            let sum = old.checked_add(by).ok_or(wrong("increment or decrement would overflow"))?;
+            let old = old.ok_or(Error::wrong_value("value is not an integer or out of range"))?;
+            let sum = old.checked_add(by).ok_or(Error::wrong_value("increment or decrement would overflow"))?;
             draft.store(key, Some(Held::new(sum.to_string().into_bytes(), expires_at)));
             Ok(Outcome::Number(sum))
         }
         Action::AddDecimal { by } => {
             let sum = std::str::from_utf8(old.as_deref().unwrap_or(b"0")).ok().and_then(|old| decimal::sum(old, &by));
-            let sum = sum.ok_or(wrong("value is not a valid float"))?;
+            let sum = sum.ok_or(Error::wrong_value("value is not a valid float"))?;
             draft.store(key, Some(Held::new(sum.clone().into_bytes(), expires_at)));
             Ok(Outcome::Value(Some(sum.into_bytes())))
         }
@@ -158,8 +158,4 @@ fn holds(draft: &mut Draft<'_>, key: &[u8], condition: &Expected) -> Result<bool
         Expected::Value(value) => draft.get_string(key)?.is_some_and(|held| held.value == *value),
         Expected::Version(version) => version_of(draft.stored(key)?.as_ref()) == *version,
     })
-}
-
-fn wrong(reason: &'static str) -> Error {
-    Error::WrongValue { reason }
 }

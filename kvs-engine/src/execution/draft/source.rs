@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::kind::Kind;
 use crate::interface::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
 use crate::pages::head::field_times::{self, FieldTimes};
@@ -123,7 +123,7 @@ pub trait Source {
     /// [`Error::TooLarge`] if the database has too many keys, and as [`read`](Self::read).
     #[doc(hidden)]
     fn visit_keys(&mut self, _database: u8, _visit: &mut dyn FnMut(&[u8])) -> Result<()> {
-        Err(Error::WrongValue { reason: "this store can't list its keys inside a transaction or a script" })
+        Err(Error::wrong_value("this store can't list its keys inside a transaction or a script"))
     }
 
     /// About `count` stored keys of a database, from a cursor on; the first cursor is 0. May include missing keys.
@@ -265,7 +265,7 @@ impl<S: Source, C: FnMut(u8) -> Result<u64>> Source for Counting<S, C> {
 
 /// Refuses to list a database of this many keys.
 pub(crate) fn check_listed(keys: usize) -> Result<()> {
-    check("listed keys", keys, MAX_LISTED_KEYS)
+    check(Measure::ListedKeys, keys, MAX_LISTED_KEYS)
 }
 
 /// Collects the keys of a database, within the limits of a listing.
@@ -275,7 +275,7 @@ pub(crate) fn collect_listed(keys: impl Iterator<Item = Result<Vec<u8>>>) -> Res
         let key = key?;
         bytes += key.len();
         listed.push(key);
-        check_listed(listed.len()).and(check("list of keys", bytes, MAX_LISTED_BYTES))?;
+        check_listed(listed.len()).and(check(Measure::ListOfKeys, bytes, MAX_LISTED_BYTES))?;
     }
     Ok(listed)
 }

@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use super::{Draft, Held, Writing, parts};
-use crate::error::Result;
-use crate::interface::kind::{Kind, WRONG_TYPE};
+use crate::error::{Error, Measure, Result};
+use crate::interface::kind::Kind;
 use crate::interface::limits::check;
 use crate::pages::head::paged_string::PART_BYTES;
 use crate::pages::head::{Head, parse_head};
@@ -50,10 +50,10 @@ impl Draft<'_> {
     /// Like [`get`](Self::get), for a key that must be a string.
     ///
     /// # Errors
-    /// [`WRONG_TYPE`], and as [`get`](Self::get).
+    /// [`Error::WrongType`], and as [`get`](Self::get).
     pub fn get_string(&mut self, key: &[u8]) -> Result<Option<Held>> {
         match self.get(key)? {
-            Some(held) if held.kind != Kind::String => Err(WRONG_TYPE),
+            Some(held) if held.kind != Kind::String => Err(Error::WrongType),
             held => Ok(held),
         }
     }
@@ -111,7 +111,7 @@ impl<'a, 's> OpenString<'a, 's> {
     /// Opens the string of a key.
     ///
     /// # Errors
-    /// [`WRONG_TYPE`], and the errors of the [`Source`](super::Source).
+    /// [`Error::WrongType`], and the errors of the [`Source`](super::Source).
     pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
         let stored = draft.stored(key)?;
         Self::of(draft, key.to_vec(), stored)
@@ -124,7 +124,7 @@ impl<'a, 's> OpenString<'a, 's> {
             None => Form::Whole(Vec::new()),
             Some(held) if held.kind == Kind::String => Form::Whole(held.value),
             Some(held) if held.is_paged() => Form::Paged(parse_head(&held.value)?),
-            Some(_) => return Err(WRONG_TYPE),
+            Some(_) => return Err(Error::WrongType),
         };
         Ok(Self { draft, key, form, expires_at, exists })
     }
@@ -170,7 +170,7 @@ impl<'a, 's> OpenString<'a, 's> {
     /// [`Error::TooLarge`](crate::Error::TooLarge), and as [`Draft::get`].
     pub fn write(&mut self, offset: usize, bytes: &[u8]) -> Result<()> {
         let end = offset.saturating_add(bytes.len());
-        check("value", end.max(self.length()), self.draft.limits.value_bytes)?;
+        check(Measure::Value, end.max(self.length()), self.draft.limits.value_bytes)?;
 
         match &mut self.form {
             Form::Whole(value) => {

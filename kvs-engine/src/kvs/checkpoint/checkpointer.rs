@@ -245,6 +245,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::{CHECKPOINT_NAME, Location};
+    use crate::engine_calls::EngineCalls as _;
     use crate::kvs::checkpoint::scheduler::GROWTH_DIVISOR;
     use crate::kvs::index::KeyHash;
     use crate::storage::{MemoryStorage, Storage as _};

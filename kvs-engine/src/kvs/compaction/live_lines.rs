@@ -43,6 +43,7 @@ impl LiveLines {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine_calls::EngineCalls as _;
     use crate::storage::MemoryStorage;
     use crate::{KvStore, KvsEngine as _, Mutation, Options};
 

@@ -4,7 +4,7 @@
 use super::options::{Entry, LogOptions, ReadLimits};
 use super::sparse_index::SparseIndex;
 use super::waiters::{DurabilityWaiters, EntryWaiter, Listener};
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::limits;
 use crate::log::Log;
 use crate::log::format::frame::{self, Line};
@@ -37,7 +37,7 @@ pub(super) struct Core {
 
 /// Refuses a payload that can't be stored as one line of the log.
 fn check(payload: &[u8], limit_bytes: usize) -> Result<()> {
-    limits::check("payload", payload.len(), limit_bytes)?;
+    limits::check(Measure::Payload, payload.len(), limit_bytes)?;
     if payload.is_empty() {
         return Err(Error::NotALine { offset: 0, reason: "is missing" });
     }

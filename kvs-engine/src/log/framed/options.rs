@@ -1,6 +1,6 @@
 //! Defines the options, read limits and result types of a [`FramedLog`](crate::log::FramedLog).
 
-use crate::error::Result;
+use crate::error::{Measure, Result};
 use crate::interface::limits::{self, DEFAULT_MAX_PAYLOAD_BYTES, HIGHEST_MAX_PAYLOAD_BYTES};
 use crate::interface::stats::{NoObserver, Observer};
 use crate::options::{Options, SyncPolicy};
@@ -46,7 +46,7 @@ impl LogOptions {
     /// # Errors
     /// [`Error::TooLarge`](crate::Error::TooLarge) if a limit is higher than the format supports.
     pub(super) fn checked(&self) -> Result<Options> {
-        limits::check("payload limit", self.payload_bytes, HIGHEST_MAX_PAYLOAD_BYTES)?;
+        limits::check(Measure::PayloadLimit, self.payload_bytes, HIGHEST_MAX_PAYLOAD_BYTES)?;
         Ok(Options {
             sync: self.sync,
             segment_bytes: self.segment_bytes.clamp(*SEGMENT_BYTES.start(), *SEGMENT_BYTES.end()),
@@ -109,6 +109,6 @@ mod tests {
             |segment_bytes| LogOptions { segment_bytes, ..LogOptions::default() }.checked().unwrap().segment_bytes;
         assert_eq!([0, 65_536, u64::MAX].map(segment_bytes_of), [4 * 1024, 65_536, MAX_FILE_BYTES]);
         let long = LogOptions { payload_bytes: HIGHEST_MAX_PAYLOAD_BYTES + 1, ..LogOptions::default() };
-        assert!(matches!(long.checked(), Err(Error::TooLarge { what: "payload limit", .. })));
+        assert!(matches!(long.checked(), Err(Error::TooLarge { what: Measure::PayloadLimit, .. })));
     }
 }

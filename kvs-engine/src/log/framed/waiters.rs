@@ -4,7 +4,7 @@
 //! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
 //! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Measure, Result};
 use crate::interface::limits;
 use crate::log::commit::{Waiter, run_callback};
 use crate::system::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -98,7 +98,7 @@ impl DurabilityWaiters {
         if let Some(error) = &registry.ended {
             return Err(error.clone());
         }
-        limits::check("waiting calls", registry.waiting.len() + 1, MAX_SEQUENCE_WAITERS)?;
+        limits::check(Measure::WaitingCalls, registry.waiting.len() + 1, MAX_SEQUENCE_WAITERS)?;
         registry.registered += 1;
         let number = registry.registered;
         registry.waiting.push(SequenceWaiter { number, sequence, listener });

@@ -8,8 +8,7 @@ use futures::future::join_all;
 use kvs_engine::database::is_internal;
 use kvs_engine::moving::is_mark;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Outcome, Result, Scan, Work};
-use kvs_protocol::refusal::Refusal;
-use kvs_protocol::shards::{Moved, Shard, Status};
+use kvs_protocol::shards::{Shard, Status};
 use openraft::Instant as _;
 use tempfile::TempDir;
 
@@ -110,11 +109,11 @@ impl Store {
         let (mut shard, began, mut result) = (self.any_shard_with_a_map(), Instant::now(), Some(Err(Error::NoLeader)));
         for _ in 0..MAX_REDIRECTIONS {
             match self.shards[shard].submit(random_below(MEMBERS), work()).await {
-                Some(Err(Error::WrongValue { reason })) if Moved::parse(reason).is_some() => {
-                    shard = reason.rsplit(['-', ':']).nth(1).unwrap().parse().unwrap();
+                Some(Err(Error::Moved { address, .. })) => {
+                    shard = address.rsplit(['-', ':']).nth(1).unwrap().parse().unwrap();
                     continue;
                 }
-                Some(Err(Error::WrongValue { reason })) if Refusal::of(reason) == Some(Refusal::ClusterDown) => {}
+                Some(Err(Error::ClusterDown { .. } | Error::SlotArriving)) => {}
                 other => result = other,
             }
             break;

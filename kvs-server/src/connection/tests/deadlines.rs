@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use kvs_engine::KvsEngine as _;
+use kvs_testing::Doubled;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
@@ -96,7 +97,7 @@ async fn frame_deadline_pauses_while_the_server_does_not_read() {
     engine.memory.set("long", "v".repeat(TURN_BYTES / 2)).unwrap();
     let limits = Limits { frame_deadline: LINE, ..Limits::for_values(1_000_000) };
     let (client, stream) = tokio::io::duplex(16 * 1024);
-    let serving = tokio::spawn(connection_of(&server_of(engine, limits, None), stream).serve());
+    let serving = tokio::spawn(connection_of(&server_of(Doubled(engine), limits, None), stream).serve());
     let set = |value: &str| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}\n");
     let requests = [set("v"), "{\"get\":{\"key\":\"long\"}}\n".repeat(2), set(&"v".repeat(1_000_000))].concat();
     let (mut reader, mut writer) = tokio::io::split(client);
@@ -154,7 +155,7 @@ async fn idle_clients_stay_connected_unless_a_limit_is_set() {
 async fn a_client_that_waits_for_a_response_is_not_idle() {
     const IDLE: Duration = Duration::from_millis(50);
     let engine = CountingEngine { sync_delay: 4 * IDLE, ..CountingEngine::default() };
-    let server = server_of(engine, Limits { idle_deadline: IDLE, ..Limits::for_values(1024) }, None);
+    let server = server_of(Doubled(engine), Limits { idle_deadline: IDLE, ..Limits::for_values(1024) }, None);
     let (mut client, stream) = tokio::io::duplex(1024);
     client.write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").await.unwrap();
     let serving = tokio::spawn(connection_of(&server, stream).serve());

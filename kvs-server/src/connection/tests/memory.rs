@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use kvs_engine::{KvsEngine as _, MemoryEngine};
+use kvs_testing::Doubled;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, ReadBuf,
 };
@@ -149,7 +150,7 @@ async fn full_memory_pool_refuses_a_get_before_reading_the_value() {
     engine.memory.set("long", vec![b'v'; 100_000]).unwrap();
     engine.memory.set("short", "v").unwrap();
     let limits = Limits { in_flight_bytes: 0, ..Limits::for_values(100_000) };
-    let server = server_of(engine.clone(), limits, None);
+    let server = server_of(Doubled(engine.clone()), limits, None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     let requests = "{\"get\":{\"key\":\"long\"}}\n{\"length\":{\"key\":\"long\"}}\n{\"get\":{\"key\":\"short\"}}\n";

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kvs_engine::KvsEngine as _;
+use kvs_testing::Doubled;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
@@ -17,7 +18,7 @@ async fn fast_path_gets_are_served_and_counted() {
     let engine = CountingEngine::default();
     engine.memory.set("text", "v").unwrap();
     engine.memory.set("bytes", vec![0xff]).unwrap();
-    let server = server_of(engine.clone(), Limits::for_values(1024), None);
+    let server = server_of(Doubled(engine.clone()), Limits::for_values(1024), None);
     let json = [
         ("{\"get\":{\"key\":\"text\"},\"id\":7}\n", "{\"ok\":\"v\",\"id\":7}\n"),
         ("{\"get\":{\"key\":\"bytes\"}}\n", "{\"ok64\":\"/w==\"}\n"),
@@ -61,7 +62,7 @@ async fn fast_path_gets_are_served_and_counted() {
 async fn del_of_a_missing_key_is_not_counted_as_an_error() {
     let engine = CountingEngine::default();
     engine.memory.set("k", "v").unwrap();
-    let server = server_of(engine, Limits::for_values(1024), None);
+    let server = server_of(Doubled(engine), Limits::for_values(1024), None);
     for (request, expected, refused) in [
         ("*4\r\n$3\r\nDEL\r\n$1\r\na\r\n$1\r\nk\r\n$1\r\nb\r\n", ":1\r\n", 0),
         ("{\"rm\":{\"key\":\"k\"}}\n", "{\"error\":{\"code\":\"key_not_found\",\"message\":\"Key not found\"}}\n", 1),
@@ -103,7 +104,7 @@ async fn multi_key_command_counts_as_one_frame() {
 async fn requests_behind_slow_gets_are_logged_as_queued() {
     const SLOW: Duration = Duration::from_millis(50);
     let engine = CountingEngine { show_delay: SLOW, ..CountingEngine::default() };
-    let server = server_of(engine, Limits { slow_request: SLOW, ..Limits::for_values(1024) }, None);
+    let server = server_of(Doubled(engine), Limits { slow_request: SLOW, ..Limits::for_values(1024) }, None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let requests = "{\"get\":{\"key\":\"k\"}}\n{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n";
     client.write_all(requests.as_bytes()).await.unwrap();
@@ -148,7 +149,7 @@ async fn request_duration_excludes_client_stalls() {
 async fn request_duration_lasts_until_the_response_is_encoded() {
     const SLOW: Duration = Duration::from_millis(50);
     let engine = CountingEngine { commit_delay: SLOW, ..CountingEngine::default() };
-    let server = server_of(engine.clone(), Limits::for_values(1024), None);
+    let server = server_of(Doubled(engine.clone()), Limits::for_values(1024), None);
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     client.write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").await.unwrap();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvs_engine::KvsEngine as _;
+use kvs_testing::Doubled;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
@@ -26,7 +27,7 @@ async fn get_does_not_overtake_an_earlier_error_response() {
 /// The backup must arrive completely, whether or not another request follows it.
 #[tokio::test]
 async fn backup_is_sent_completely_before_later_responses() {
-    let server = server_of(CountingEngine::default(), Limits::for_values(1024), None);
+    let server = server_of(Doubled(CountingEngine::default()), Limits::for_values(1024), None);
     for behind in ["", "{\"get\":{\"key\":\"k\"},\"id\":2}\n"] {
         let (mut client, stream) = tokio::io::duplex(64 * 1024);
         client.write_all(b"{\"backup\":{},\"id\":1}\n").await.unwrap();
@@ -58,7 +59,7 @@ async fn requests_behind_a_backup_do_not_time_out() {
     let limits = Limits { frame_deadline: DEADLINE, idle_deadline: DEADLINE, ..Limits::for_values(1024) };
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
     client.write_all(b"{\"backup\":{}}\n{\"rm\":{\"key\":\"k\"}}\n{\"ping\"").await.unwrap();
-    let serving = tokio::spawn(connection_of(&server_of(engine.clone(), limits, None), stream).serve());
+    let serving = tokio::spawn(connection_of(&server_of(Doubled(engine.clone()), limits, None), stream).serve());
     tokio::time::sleep(2 * DEADLINE).await;
     // The backup can't end before the client reads some of it.
     assert!(engine.memory.get("k").unwrap().is_some(), "the removal ran before the end of the backup");
@@ -82,7 +83,7 @@ async fn unknown_write_outcome_closes_a_redis_connection() {
         let request = format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$1\r\nv\r\n", key.len());
         client.write_all(request.as_bytes()).await.unwrap();
     }
-    let server = server_of(CountingEngine::default(), Limits::for_values(1024), None);
+    let server = server_of(Doubled(CountingEngine::default()), Limits::for_values(1024), None);
     let serving = tokio::spawn(connection_of(&server, stream).serve());
     let mut responses = String::new();
     client.read_to_string(&mut responses).await.unwrap();
@@ -98,7 +99,7 @@ async fn no_reply_follows_an_unknown_outcome() {
     // The lost request ends its job, so the get is left for the fast path.
     client.write_all(b"PING\r\nGET lost\r\nGET k\r\n").await.unwrap();
     let engine = CountingEngine { read_delay: TURN_TIME, ..CountingEngine::default() };
-    tokio::spawn(connection_of(&server_of(engine, Limits::for_values(1024), None), stream).serve());
+    tokio::spawn(connection_of(&server_of(Doubled(engine), Limits::for_values(1024), None), stream).serve());
     let mut responses = String::new();
     client.read_to_string(&mut responses).await.unwrap();
     assert_eq!(responses, "+PONG\r\n");

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvs_engine::KvsEngine as _;
+use kvs_testing::Doubled;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
 use super::{CountingEngine, connection_of, server_of};
@@ -19,7 +20,7 @@ pub(super) fn encode(commands: &str) -> String {
 fn connect(engine: &CountingEngine) -> DuplexStream {
     engine.memory.set("k", "v").unwrap();
     let (client, stream) = tokio::io::duplex(64 * 1024);
-    tokio::spawn(connection_of(&server_of(engine.clone(), Limits::for_values(1024), None), stream).serve());
+    tokio::spawn(connection_of(&server_of(Doubled(engine.clone()), Limits::for_values(1024), None), stream).serve());
     client
 }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use kvs_engine::database::stored_key;
-use kvs_engine::{Completion, KvsEngine as _, Operation};
+use kvs_engine::{Backend as _, Completion, KvsEngine as _, Operation};
 
 use super::pipelined_gets::encode;
 use super::turns::turns_of_other_tasks;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use kvs_engine::{KvsEngine as _, MemoryEngine};
+use kvs_testing::Doubled;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{CountingEngine, Server, connection_of, server_of};
@@ -62,7 +63,7 @@ async fn slow_requests_let_other_connections_proceed() {
     // The gets take the fast path, which reads many values in one call.
     let engine = CountingEngine { read_delay: TURN_TIME / 10, show_delay: TURN_TIME, ..CountingEngine::default() };
     for verb in ["exists", "get"] {
-        let server = server_of(engine.clone(), Limits::for_values(1024), None);
+        let server = server_of(Doubled(engine.clone()), Limits::for_values(1024), None);
         let requests = format!("{{\"{verb}\":{{\"key\":\"k\"}}}}\n").repeat(TURNS * PREFETCHED_REQUESTS);
         let turns = turns_of_other_tasks(&server, &requests).await;
         assert!(turns >= TURNS / 2, "other tasks had {turns} turns during {verb}");
@@ -75,7 +76,7 @@ async fn scans_of_different_clients_take_turns() {
     const SCANS: usize = 100;
     const SCAN: &str = "{\"scan\":{}}\n";
     let engine = CountingEngine { read_delay: 2 * TURN_TIME, ..CountingEngine::default() };
-    let server = server_of(engine.clone(), Limits::for_values(1024), None);
+    let server = server_of(Doubled(engine.clone()), Limits::for_values(1024), None);
     let scans = || engine.scans.load(Ordering::Relaxed);
     let mut greedy = Vec::new();
     // Starts one more client than there are threads, so that at least one client waits.
@@ -99,8 +100,8 @@ async fn scans_of_different_clients_take_turns() {
 #[tokio::test]
 async fn a_client_that_waits_for_the_disk_delays_no_other_and_keeps_its_order() {
     let engine = CountingEngine::default();
-    engine.set("cold", "1").unwrap();
-    let server = server_of(engine.clone(), Limits::for_values(1024), None);
+    engine.memory.set("cold", "1").unwrap();
+    let server = server_of(Doubled(engine.clone()), Limits::for_values(1024), None);
     let ask = |requests: String| {
         let (mut client, stream) = tokio::io::duplex(1024 * 1024);
         tokio::spawn(connection_of(&server, stream).serve());

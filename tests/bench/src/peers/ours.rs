@@ -68,7 +68,7 @@ impl Peer for Ours {
 
     fn batch_durable(&self, data: &Data, indexes: &[u64], version: u64) -> Result<()> {
         let set = |index: &u64| Mutation::Set { key: data.key(*index), value: data.value(*index, version).to_vec() };
-        Ok(self.0.write_batch(indexes.iter().map(set).collect())?)
+        Ok(self.0.execute(Operation::Batch(indexes.iter().map(set).collect())).map(drop)?)
     }
 
     fn remove_durable(&self, data: &Data, indexes: Range<u64>) -> Result<()> {
@@ -85,7 +85,7 @@ impl Peer for Ours {
             Ok("batches") => self.pipeline(batches(indexes).map(|batch| Operation::Batch(batch.map(set).collect()))),
             Ok("blocking") => {
                 for batch in batches(indexes) {
-                    self.0.write_batch(batch.map(set).collect())?;
+                    self.0.execute(Operation::Batch(batch.map(set).collect()))?;
                 }
                 Ok(self.0.flush()?)
             }

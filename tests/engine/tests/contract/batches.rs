@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS, MAX_KEY_BYTES};
-use kvs_engine::{Error, KvsEngine, Mutation};
+use kvs_engine::{Backend, Error, KvsEngine, Mutation};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{batch_remove, batch_set};
@@ -58,7 +59,7 @@ pub(crate) fn a_batch_over_a_limit_changes_nothing<F: Fixture>() {
     ];
     for (limit, rest) in cases {
         let error = engine.write_batch(with_first(rest)).unwrap_err();
-        assert!(matches!(error, Error::TooLarge { what, .. } if what == limit), "{limit}: {error}");
+        assert!(matches!(error, Error::TooLarge { what, .. } if what.to_string() == limit), "{limit}: {error}");
         let is_counted = error.to_string() == "10001 batch operations are more than the limit of 10000";
         assert_eq!(is_counted, limit == "batch operations", "{error}");
         assert_eq!(engine.get("first").unwrap(), None, "{limit}");
@@ -108,7 +109,7 @@ pub(crate) fn readers_never_see_a_partial_batch<F: Fixture>() {
     assert!(KEYS.iter().all(|key| read_number(&engine, key) == BATCHES));
 }
 
-fn read_number(engine: &impl KvsEngine, key: &str) -> u32 {
+fn read_number(engine: &impl Backend, key: &str) -> u32 {
     number_of(&engine.get(key).unwrap().expect("the key is never removed"))
 }
 

@@ -3,12 +3,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use kvs_engine::{Error, KvsEngine, Scan};
+use kvs_engine::{Backend, Error, KvsEngine, Scan};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, set};
 
-fn fill(engine: &impl KvsEngine, prefix: &str, keys: usize) {
+fn fill(engine: &impl Backend, prefix: &str, keys: usize) {
     let mut pipeline = Pipeline::new(engine);
     (0..keys).for_each(|number| pipeline.submit(set(format!("{prefix}/{number}"), "value")));
     assert!(pipeline.finish().iter().all(Result::is_ok));
@@ -17,15 +18,15 @@ fn fill(engine: &impl KvsEngine, prefix: &str, keys: usize) {
 pub(crate) fn count_returns_the_number_of_keys<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
-    assert_eq!(engine.count().unwrap(), 0);
+    assert_eq!(engine.count(None).unwrap(), 0);
     fill(&engine, "key", 500);
     fill(&engine, "key", 500);
-    assert_eq!(engine.count().unwrap(), 500, "an overwritten key counts once");
+    assert_eq!(engine.count(None).unwrap(), 500, "an overwritten key counts once");
     engine.remove("key/7").unwrap();
     engine.write_batch(vec![batch_set("a", "1"), batch_set("b", "2"), batch_remove("key/8")]).unwrap();
-    assert_eq!(engine.count().unwrap(), 500);
+    assert_eq!(engine.count(None).unwrap(), 500);
     engine.close().unwrap();
-    assert!(matches!(engine.count(), Err(Error::Closed)));
+    assert!(matches!(engine.count(None), Err(Error::Closed)));
 }
 
 pub(crate) fn cleared_store_is_empty_and_accepts_writes<F: Fixture>() {
@@ -37,12 +38,12 @@ pub(crate) fn cleared_store_is_empty_and_accepts_writes<F: Fixture>() {
     engine.set(b"\xff\x00".to_vec(), "not text").unwrap();
     engine.set("", "the empty key").unwrap();
     engine.clear().unwrap();
-    assert_eq!(engine.count().unwrap(), 0);
+    assert_eq!(engine.count(None).unwrap(), 0);
     assert!(engine.scan(&Scan::default()).unwrap().entries.is_empty());
     assert_eq!(engine.get("key/1").unwrap(), None);
     assert!(matches!(engine.remove("key/1"), Err(Error::KeyNotFound)));
     fill(&engine, "key", 10);
-    assert_eq!(engine.count().unwrap(), 10);
+    assert_eq!(engine.count(None).unwrap(), 10);
     engine.close().unwrap();
     assert!(matches!(engine.clear(), Err(Error::Closed)));
 }
@@ -55,7 +56,7 @@ pub(crate) fn keys_set_after_clear_are_kept<F: Fixture>() {
         engine.clear().unwrap();
         engine.set("key", format!("after {round}")).unwrap();
         assert_eq!(engine.get("key").unwrap(), Some(format!("after {round}").into_bytes()));
-        assert_eq!(engine.count().unwrap(), 1);
+        assert_eq!(engine.count(None).unwrap(), 1);
     }
 }
 
@@ -96,7 +97,7 @@ pub(crate) fn cleared_keys_stay_removed_after_reopening<F: Fixture>() {
     }
     for _ in 0..2 {
         let engine = fixture.open();
-        assert_eq!(engine.count().unwrap(), 1);
+        assert_eq!(engine.count(None).unwrap(), 1);
         assert_eq!(engine.get("after").unwrap(), Some(b"value".to_vec()));
         assert_eq!(engine.get("key/1").unwrap(), None);
         engine.close().unwrap();

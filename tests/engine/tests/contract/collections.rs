@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use kvs_engine::collection::{Consumer, Group, Hash, List, Pending, Set, SortedSet, Stream, Sweep, page_keys};
 use kvs_engine::{
-    Action, Condition, Draft, Error, Expected, Expiry, ExpiryCondition, Kind, KvsEngine, Mutation, Operation, Outcome,
-    Program as _, Result, Scan, WRONG_TYPE, dump,
+    Action, Backend, Condition, Draft, Error, Expected, Expiry, ExpiryCondition, Kind, KvsEngine, Mutation, Operation,
+    Outcome, Program as _, Result, Scan, dump,
 };
+use kvs_testing::EngineCalls as _;
 use serde_json::{Value, json};
 
 use crate::contract::fixture::Fixture;
@@ -38,14 +39,14 @@ pub(crate) fn add(draft: &mut Draft<'_>, key: &[u8], kind: Kind, number: u32) ->
 }
 
 /// Creates a collection with `count` elements.
-pub(crate) fn fill(engine: &impl KvsEngine, key: &[u8], kind: Kind, count: u32) {
+pub(crate) fn fill(engine: &impl Backend, key: &[u8], kind: Kind, count: u32) {
     let key = key.to_vec();
     run(engine, move |draft| (0..count).try_for_each(|number| add(draft, &key, kind, number)).map(|()| Outcome::Done))
         .unwrap();
 }
 
 /// Like [`fill`], but adds the last elements one by one, so that the engine `kvs` logs them in a journal.
-pub(crate) fn fill_busily(engine: &impl KvsEngine, key: &[u8], kind: Kind, count: u32) {
+pub(crate) fn fill_busily(engine: &impl Backend, key: &[u8], kind: Kind, count: u32) {
     fill(engine, key, kind, count - 12);
     for (number, key) in (count - 12..count).map(|number| (number, key.to_vec())) {
         run(engine, move |draft| add(draft, &key, kind, number).map(|()| Outcome::Done)).unwrap();
@@ -64,7 +65,7 @@ pub(crate) fn filled(kind: Kind, count: u32) -> Value {
 }
 
 /// Creates a stream with a group in which all `count` entries are pending. Returns it in the form of [`contents_of`].
-pub(crate) fn fill_with_group(engine: &impl KvsEngine, key: &'static [u8], count: u32) -> Value {
+pub(crate) fn fill_with_group(engine: &impl Backend, key: &'static [u8], count: u32) -> Value {
     fill(engine, key, Kind::Stream, count);
     run(engine, move |draft| {
         let mut stream = Stream::open(draft, key)?;
@@ -85,14 +86,14 @@ pub(crate) fn fill_with_group(engine: &impl KvsEngine, key: &'static [u8], count
     json!(["stream", filled(Kind::Stream, count)[1], parts.collect::<Value>()])
 }
 
-fn lines_of(engine: &impl KvsEngine, prefix: &[u8]) -> Vec<Value> {
+fn lines_of(engine: &impl Backend, prefix: &[u8]) -> Vec<Value> {
     let mut text = Vec::new();
     dump::write_lines(engine, prefix, &mut text).unwrap();
     str::from_utf8(&text).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// The type, the elements and any groups of the only key with this prefix, as a dump has them. Sorts hashes and sets.
-pub(crate) fn contents_of(engine: &impl KvsEngine, prefix: &[u8]) -> Value {
+pub(crate) fn contents_of(engine: &impl Backend, prefix: &[u8]) -> Value {
     let lines = lines_of(engine, prefix);
     let Some(kind) = lines.first().map(|line| &line["type"]) else { return Value::Null };
     let mut elements: Vec<&Value> = lines.iter().flat_map(|line| line["elements"].as_array().unwrap()).collect();
@@ -104,7 +105,7 @@ pub(crate) fn contents_of(engine: &impl KvsEngine, prefix: &[u8]) -> Value {
 }
 
 /// The keys of the pages of a collection.
-pub(crate) fn pages_of(engine: &impl KvsEngine, key: &'static [u8]) -> Vec<Vec<u8>> {
+pub(crate) fn pages_of(engine: &impl Backend, key: &'static [u8]) -> Vec<Vec<u8>> {
     let pages = Arc::new(Mutex::new(Vec::new()));
     let found = Arc::clone(&pages);
     run(engine, move |draft| {
@@ -117,7 +118,7 @@ pub(crate) fn pages_of(engine: &impl KvsEngine, key: &'static [u8]) -> Vec<Vec<u
 }
 
 /// How many of these pages exist.
-fn existing(engine: &impl KvsEngine, pages: &[Vec<u8>]) -> usize {
+fn existing(engine: &impl Backend, pages: &[Vec<u8>]) -> usize {
     let pages = pages.to_vec();
     let count = move |draft: &mut Draft<'_>| {
         Ok(Outcome::Number(pages.iter().map(|page| i64::from(draft.peek(page).unwrap().is_some())).sum()))
@@ -127,7 +128,7 @@ fn existing(engine: &impl KvsEngine, pages: &[Vec<u8>]) -> usize {
 }
 
 /// Empties the trash.
-pub(crate) fn sweep(engine: &impl KvsEngine) {
+pub(crate) fn sweep(engine: &impl Backend) {
     while let Some(key) = engine.trash(1).unwrap().pop() {
         run(engine, move |draft| Sweep(key.clone()).run(draft)).unwrap();
     }
@@ -153,7 +154,7 @@ pub(crate) fn scans_list_collections_and_hide_their_pages<F: Fixture>() {
     engine.remove("in the trash").unwrap();
     assert_eq!(engine.trash(10).unwrap().len(), 1);
 
-    assert_eq!((engine.count(), engine.count_database(0)), (Ok(6), Ok(6)));
+    assert_eq!((engine.count(None), engine.count(Some(0))), (Ok(6), Ok(6)));
     assert!(engine.stats().is_partial || engine.stats().keys == 6);
     assert!(engine.database_stats().is_none_or(|stats| stats[0].keys_by_kind == [1; 6]));
     assert_eq!(engine.entries("").map(|entry| entry.unwrap().key).collect::<Vec<_>>(), [b"string"]);
@@ -186,7 +187,7 @@ pub(crate) fn string_operations_refuse_a_collection<F: Fixture>() {
         update("key", Action::AddDecimal { by: "1".into() }),
         update("key", Action::Append { value: b"more".to_vec() }),
     ] {
-        assert_eq!(engine.execute(operation.clone()), Err(WRONG_TYPE), "{operation:?}");
+        assert_eq!(engine.execute(operation.clone()), Err(Error::WrongType), "{operation:?}");
     }
     engine.show_values(&[b"key", b"missing"], &mut |_| panic!("the fast path must stop at a collection"));
     assert_eq!(engine.set_if("key", "value", Condition::Missing), Ok(false));
@@ -281,7 +282,7 @@ pub(crate) fn collections_and_trash_survive_reopening<F: Fixture>() {
 
     let engine = fixture.open();
     sweep(&engine);
-    assert_eq!((existing(&engine, &pages), engine.count()), (0, Ok(6)));
+    assert_eq!((existing(&engine, &pages), engine.count(None)), (0, Ok(6)));
     assert_eq!(engine.get("replaced"), Ok(Some(b"a string".to_vec())));
     for kind in KINDS {
         assert_eq!(contents_of(&engine, kind.name().as_bytes()), filled(kind, MANY));

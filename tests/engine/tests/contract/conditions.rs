@@ -6,6 +6,7 @@ use std::thread;
 
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use kvs_engine::{Condition, Error, KvsEngine as _, Operation, Outcome};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, get, remove, set};

@@ -2,7 +2,8 @@
 
 use kvs_engine::database::{DATABASES, stored_key};
 use kvs_engine::limits::MAX_KEY_BYTES;
-use kvs_engine::{Entries, Error, KvsEngine, Mutation, Scan};
+use kvs_engine::{Backend, Error, KvsEngine, Mutation, Scan};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 
@@ -15,14 +16,14 @@ fn keys_of(database: u8) -> Vec<Vec<u8>> {
     odd.iter().map(|key| key.to_vec()).chain(plain).collect()
 }
 
-fn fill(engine: &impl KvsEngine) {
+fn fill(engine: &impl Backend) {
     for database in USED {
         let set = |key: Vec<u8>| Mutation::Set { key: stored_key(database, &key).into(), value: vec![database] };
         engine.write_batch(keys_of(database).into_iter().map(set).collect()).unwrap();
     }
 }
 
-fn scanned(engine: &impl KvsEngine, database: u8, prefix: &str) -> Vec<Vec<u8>> {
+fn scanned(engine: &impl Backend, database: u8, prefix: &str) -> Vec<Vec<u8>> {
     let (mut scan, mut keys) = (Scan { prefix: prefix.into(), max_keys: 3, ..Scan::default() }, Vec::new());
     loop {
         let page = engine.scan_kinds(Some(database), &scan).unwrap().0;
@@ -35,14 +36,14 @@ fn scanned(engine: &impl KvsEngine, database: u8, prefix: &str) -> Vec<Vec<u8>> 
     keys
 }
 
-fn check(engine: &impl KvsEngine) {
+fn check(engine: &impl Backend) {
     for database in 0..DATABASES {
         assert_eq!(scanned(engine, database, ""), keys_of(database), "database {database}");
-        assert_eq!(engine.count_database(database).unwrap(), keys_of(database).len() as u64, "database {database}");
+        assert_eq!(engine.count(Some(database)).unwrap(), keys_of(database).len() as u64, "database {database}");
     }
     let all = USED.into_iter().flat_map(keys_of).count();
-    let entries = Entries::new(engine.clone(), Scan { max_keys: 3, ..Scan::default() });
-    assert_eq!((entries.map(Result::unwrap).count(), engine.count().unwrap()), (all, all as u64));
+    let entries = engine.entries_of(Scan { max_keys: 3, ..Scan::default() });
+    assert_eq!((entries.map(Result::unwrap).count(), engine.count(None).unwrap()), (all, all as u64));
 }
 
 pub(crate) fn each_database_counts_and_scans_its_own_keys<F: Fixture>() {
@@ -56,7 +57,7 @@ pub(crate) fn each_database_counts_and_scans_its_own_keys<F: Fixture>() {
         assert_eq!(counts, USED.map(|database| (database, keys_of(database).len() as u64)));
     }
     engine.clear().unwrap();
-    assert_eq!((engine.count().unwrap(), engine.count_database(15).unwrap()), (0, 0));
+    assert_eq!((engine.count(None).unwrap(), engine.count(Some(15)).unwrap()), (0, 0));
 }
 
 pub(crate) fn key_limit_is_the_same_in_every_database<F: Fixture>() {

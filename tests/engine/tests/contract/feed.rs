@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use kvs_engine::feed::{Event, Listener, Subscriptions};
-use kvs_engine::{Error, Held, Kind, KvsEngine, Mutation, Outcome};
+use kvs_engine::{Backend as _, Error, Held, Kind, KvsEngine, Measure, Mutation, Outcome};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::collections::{MANY, add, fill, sweep};
 use crate::contract::fixture::Fixture;
@@ -49,7 +50,7 @@ pub(crate) fn feed_reports_collections_and_messages_and_on_request_strings<F: Fi
     assert_eq!(events(), [change("list", Some((Kind::List, ""))), message]);
 
     // A program that fails keeps its changes.
-    let failure = || Error::TooLarge { what: "result", bytes: 2, limit_bytes: 1 };
+    let failure = || Error::TooLarge { what: Measure::Result, bytes: 2, limit_bytes: 1 };
     assert_eq!(run(&engine, move |draft| add(draft, b"set", Kind::Set, 0).and(Err(failure()))), Err(failure()));
     assert_eq!(events(), [change("set", Some((Kind::Set, "")))]);
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::collection::{Hash, rename, trimmed_version};
-use kvs_engine::{ExpiryCondition, Kind, KvsEngine, Outcome, Result};
+use kvs_engine::{Backend, ExpiryCondition, Kind, KvsEngine, Outcome, Result};
 use serde_json::{Value, json};
 
 use crate::contract::collections::{MANY, contents_of, fill, filled, text_of};
@@ -14,12 +14,7 @@ use crate::contract::programs::run;
 use crate::support::wait_until;
 
 /// Gives some of the fields that [`fill`] has stored a time.
-pub(crate) fn expire_fields(
-    engine: &impl KvsEngine,
-    key: &'static [u8],
-    fields: Range<u32>,
-    at: u64,
-) -> Result<Outcome> {
+pub(crate) fn expire_fields(engine: &impl Backend, key: &'static [u8], fields: Range<u32>, at: u64) -> Result<Outcome> {
     run(engine, move |draft| {
         let mut hash = Hash::open(draft, key)?;
         for number in fields.clone() {
@@ -30,7 +25,7 @@ pub(crate) fn expire_fields(
 }
 
 /// Creates a hash whose last fields expire. Returns it in the form of [`contents_of`].
-pub(crate) fn fill_with_times(engine: &impl KvsEngine, key: &'static [u8], expiring: Range<u32>, at: u64) -> Value {
+pub(crate) fn fill_with_times(engine: &impl Backend, key: &'static [u8], expiring: Range<u32>, at: u64) -> Value {
     fill(engine, key, Kind::Hash, expiring.end);
     expire_fields(engine, key, expiring.clone(), at).unwrap();
     let mut contents = filled(Kind::Hash, expiring.end);
@@ -41,7 +36,7 @@ pub(crate) fn fill_with_times(engine: &impl KvsEngine, key: &'static [u8], expir
 }
 
 /// Advances the clock until no field has a time. Reads no key, because a read would remove it.
-pub(crate) fn await_removal(engine: &impl KvsEngine, now: &AtomicU64) {
+pub(crate) fn await_removal(engine: &impl Backend, now: &AtomicU64) {
     wait_until("the expired fields are removed", || {
         now.fetch_add(1_000, Ordering::SeqCst);
         engine.count_hashes_with_times(0) == Ok(0)
@@ -91,7 +86,7 @@ pub(crate) fn idle_fields_go_after_a_rename_and_a_restart<F: Fixture>() {
         assert_eq!(contents_of(&engine, b"hash"), contents);
         assert_eq!(engine.count_hashes_with_times(0), Ok(2));
         await_removal(&engine, &now);
-        assert_eq!(engine.count(), Ok(1));
+        assert_eq!(engine.count(None), Ok(1));
         assert_eq!(contents_of(&engine, b"hash"), filled(Kind::Hash, 1));
     }
 }

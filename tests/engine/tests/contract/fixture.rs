@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kvs_engine::{Clock, KvStore, KvsEngine, MemoryEngine, Options, Result};
+use kvs_engine::{Backend, Clock, KvStore, MemoryEngine, Options, Result};
 
 /// The location of one store. If the engine is persistent, the data at this location survives a close.
 pub(crate) trait Fixture: Sized {
-    type Engine: KvsEngine + std::fmt::Debug;
+    type Engine: Backend + Clone + std::fmt::Debug;
 
     /// Creates an empty location for a store.
     fn new() -> Self;

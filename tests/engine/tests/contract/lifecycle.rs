@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kvs_engine::{Error, KvsEngine as _, Operation, Outcome};
+use kvs_engine::{Backend as _, Error, KvsEngine as _, Operation, Outcome};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{DEADLINE, Pipeline, batch_remove, batch_set, get, remove, set};

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kvs_engine::{
     Action, Condition, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Mutation, Operation, Outcome,
 };
+use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -74,7 +75,7 @@ fn run<F: Fixture>(sequences: BoxedStrategy<Vec<Step>>) {
 }
 
 /// Submits the operations to the engine and applies them to the map. The engine and the map must give the same results.
-fn play<E: kvs_engine::KvsEngine>(
+fn play<E: kvs_engine::Backend>(
     engine: &E,
     map: &mut Map,
     now: u64,
@@ -93,7 +94,7 @@ fn play<E: kvs_engine::KvsEngine>(
                 prop_assert_eq!(Outcome::All(results.into_iter().map(result).collect()), expected, "{}", operation);
             }
             (Ok(response), Some(expected)) => prop_assert_eq!(response, expected, "{}", operation),
-            (Err(Error::KeyNotFound | Error::WrongValue { .. }), None) => {}
+            (Err(Error::KeyNotFound | Error::WrongValue { .. } | Error::WrongType), None) => {}
             (response, expected) => {
                 return Err(TestCaseError::fail(format!("{operation}: {response:?} instead of {expected:?}")));
             }

@@ -1,6 +1,6 @@
 //! Guarantees for a thread that submits operations without waiting.
 
-use kvs_engine::{Error, KvsEngine as _, Operation, Outcome};
+use kvs_engine::{Backend as _, Error, KvsEngine as _, Operation, Outcome};
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, get, remove, set};

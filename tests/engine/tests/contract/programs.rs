@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
 use kvs_engine::{
-    Action, Completion, Draft, Error, Expected, KvsEngine, Observer, Operation, Options, Outcome, Program, Result,
+    Action, Backend, Completion, Draft, Error, Expected, KvsEngine, Measure, Observer, Operation, Options, Outcome,
+    Program, Result, Work,
 };
+use kvs_testing::EngineCalls as _;
 use serde_json::value::RawValue;
 
 use crate::contract::fixture::Fixture;
@@ -46,19 +48,22 @@ impl<F: Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static> Program f
 }
 
 fn start(
-    engine: &impl KvsEngine,
+    engine: &impl Backend,
     is_read_only: bool,
     code: impl Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static,
 ) -> Receiver<Result<Outcome>> {
     let (sender, result) = channel();
-    engine.run(Box::new(Script { is_read_only, code }), Completion::call(move |result| drop(sender.send(result))));
+    engine.enqueue(
+        Work::Program(Box::new(Script { is_read_only, code })),
+        Completion::call(move |result| drop(sender.send(result))),
+    );
     engine.kick();
     result
 }
 
 /// Runs a program and waits for its result.
 pub(crate) fn run(
-    engine: &impl KvsEngine,
+    engine: &impl Backend,
     code: impl Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static,
 ) -> Result<Outcome> {
     start(engine, false, code).recv_timeout(TIMEOUT).unwrap()
@@ -130,8 +135,8 @@ pub(crate) fn program_over_the_batch_limit_changes_nothing<F: Fixture>() {
         }
         Ok(Outcome::Done)
     });
-    assert!(matches!(result, Err(Error::TooLarge { what: "batch", .. })), "{result:?}");
-    assert_eq!(engine.count().unwrap(), 0);
+    assert!(matches!(result, Err(Error::TooLarge { what: Measure::Batch, .. })), "{result:?}");
+    assert_eq!(engine.count(None).unwrap(), 0);
 }
 
 pub(crate) fn read_only_program_waits_until_its_reads_are_durable<F: Fixture>() {

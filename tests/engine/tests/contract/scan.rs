@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use kvs_engine::limits::{MAX_PAGE_BYTES, MAX_PAGE_KEYS};
-use kvs_engine::{Cursor, Entry, Error, KvsEngine, Scan};
+use kvs_engine::{Backend, Cursor, Entry, Error, KvsEngine, Scan};
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, set};
 
 /// Runs `scan` to the end and returns all entries. Asserts that no key is returned twice.
-fn all(engine: &impl KvsEngine, mut scan: Scan) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
+fn all(engine: &impl Backend, mut scan: Scan) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
     let mut found = BTreeMap::new();
     loop {
         let page = engine.scan(&scan).unwrap();
@@ -109,7 +110,7 @@ pub(crate) fn page_respects_its_limits<F: Fixture>() {
         (Scan { max_bytes: MAX_PAGE_BYTES + 1, ..Scan::default() }, "page"),
     ] {
         let error = engine.scan(&scan).unwrap_err();
-        assert!(matches!(error, Error::TooLarge { what, .. } if what == limit), "{error}");
+        assert!(matches!(error, Error::TooLarge { what, .. } if what.to_string() == limit), "{error}");
     }
     assert!(engine.scan(&Scan { max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() }).is_ok());
 }

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::limits::DEFAULT_MAX_VALUE_BYTES;
 use kvs_engine::{
-    Action, Condition, Error, Expected, Expiry, ExpiryCondition, KvsEngine, Operation, Outcome, Result, Scan,
+    Action, Backend, Condition, Error, Expected, Expiry, ExpiryCondition, KvsEngine, Operation, Outcome, Result, Scan,
 };
+use kvs_testing::EngineCalls as _;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{DEADLINE, Pipeline};
@@ -209,7 +210,7 @@ pub(crate) fn version_condition_detects_a_changed_key<F: Fixture>() {
 }
 
 /// Whether the key is missing. Asserts that get, scan, `show_values` and `version` agree.
-fn is_missing<E: KvsEngine>(engine: &E, key: &str) -> bool {
+fn is_missing<E: Backend>(engine: &E, key: &str) -> bool {
     let scanned = engine.scan(&Scan { prefix: key.into(), ..Scan::default() }).unwrap().entries;
     let missing = engine.get(key).unwrap().is_none();
     // `show_values` may return without calling the callback.
@@ -258,10 +259,10 @@ pub(crate) fn expired_keys_are_removed_in_the_background<F: Fixture>() {
     let sets: Vec<Operation> = (0..500).map(|number| always(&format!("key-{number}"), set("v", at(10)))).collect();
     engine.execute(transaction(&[], &sets)).unwrap();
     engine.set("stays", "v").unwrap();
-    assert_eq!(engine.count().unwrap(), 501);
+    assert_eq!(engine.count(None).unwrap(), 501);
     now.store(BEGIN + 10, Ordering::SeqCst);
     let began = Instant::now();
-    while engine.count().unwrap() > 1 {
+    while engine.count(None).unwrap() > 1 {
         assert!(began.elapsed() < DEADLINE, "expired keys are still counted");
         thread::sleep(Duration::from_millis(10));
     }

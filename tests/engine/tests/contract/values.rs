@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_KEY_BYTES};
-use kvs_engine::{Condition, Error, KvsEngine, Observer, Operation, Options};
+use kvs_engine::{Backend, Condition, Error, KvsEngine, Measure, Observer, Operation, Options};
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, get, remove, set};
@@ -54,7 +54,7 @@ pub(crate) fn removing_a_missing_key_is_an_error<F: Fixture>() {
 }
 
 /// The values that `show_values` yields for `keys` if the callback stops after `most` values.
-fn shown(engine: &impl KvsEngine, keys: &[&[u8]], most: usize) -> Vec<Option<Vec<u8>>> {
+fn shown(engine: &impl Backend, keys: &[&[u8]], most: usize) -> Vec<Option<Vec<u8>>> {
     let mut values = Vec::new();
     engine.show_values(keys, &mut |value| {
         values.push(value.map(<[u8]>::to_vec));
@@ -243,7 +243,7 @@ pub(crate) fn oversized_keys_and_values_are_refused_and_the_error_names_the_limi
     for result in refused {
         let error = result.unwrap_err();
         assert!(
-            matches!(error, Error::TooLarge { what: "key", bytes, limit_bytes }
+            matches!(error, Error::TooLarge { what: Measure::Key, bytes, limit_bytes }
                 if limit_bytes == MAX_KEY_BYTES && bytes == MAX_KEY_BYTES + 1),
             "{error}"
         );
@@ -251,6 +251,9 @@ pub(crate) fn oversized_keys_and_values_are_refused_and_the_error_names_the_limi
     }
     engine.set("key", "small").unwrap();
     let error = engine.set("key", vec![0; DEFAULT_MAX_VALUE_BYTES + 1]).unwrap_err();
-    assert!(matches!(error, Error::TooLarge { what: "value", limit_bytes: DEFAULT_MAX_VALUE_BYTES, .. }), "{error}");
+    assert!(
+        matches!(error, Error::TooLarge { what: Measure::Value, limit_bytes: DEFAULT_MAX_VALUE_BYTES, .. }),
+        "{error}"
+    );
     assert_eq!(engine.get("key").unwrap(), Some(b"small".to_vec()), "a refused set changes nothing");
 }

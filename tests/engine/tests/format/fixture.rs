@@ -21,6 +21,7 @@ use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{
     Action, Expected, Expiry, Kind, KvStore, KvsEngine, Limits, Mutation, Operation, Options, Outcome, Step,
 };
+use kvs_testing::EngineCalls as _;
 use serde::{Deserialize, Serialize};
 
 use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_busily, fill_with_group, filled};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kvs_engine::log::{FramedLog, LogOptions, ReadLimits};
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Error, KvStore, KvsEngine};
+use kvs_engine::{Error, KvStore, KvsEngine, Measure};
 
 use crate::framed_log::fixture::{contents, entries, fill, open, open_on, options, payload};
 use crate::support::{content_of, wait_until};
@@ -160,7 +160,7 @@ fn number_of_waiters_is_limited() {
         wait().unwrap();
     }
     let error = wait().unwrap_err();
-    assert!(matches!(error, Error::TooLarge { what: "waiting calls", limit_bytes: 100_000, .. }), "{error}");
+    assert!(matches!(error, Error::TooLarge { what: Measure::WaitingCalls, limit_bytes: 100_000, .. }), "{error}");
     log.append(b"1").unwrap();
     wait_until("all are notified", || notified.load(Ordering::SeqCst) == MOST);
     wait().unwrap();
@@ -183,7 +183,7 @@ fn invalid_payload_is_refused_and_appends_nothing() {
         assert!(matches!(error, Error::NotALine { offset: named, .. } if named == offset), "{payload:?}: {error}");
     }
     let error = log.submit(&[b'1'; 101], |_| panic!("the callback of a refused call must not run")).unwrap_err();
-    assert!(matches!(error, Error::TooLarge { what: "payload", bytes: 101, limit_bytes: 100 }), "{error}");
+    assert!(matches!(error, Error::TooLarge { what: Measure::Payload, bytes: 101, limit_bytes: 100 }), "{error}");
     assert_eq!(log.append(&[b'1'; 100]).unwrap(), 1);
     assert_eq!(log.append("\"é\"".as_bytes()).unwrap(), 2);
     assert_eq!(contents(&log).len(), 2);

@@ -7,7 +7,7 @@ use kvs_engine::{KvStore, KvsEngine as _, Mutation, Options};
 
 use crate::kvs_recovery::{contents, open, options, segments};
 use crate::support::{content_of, wait_until};
-use kvs_testing::Hooked;
+use kvs_testing::{EngineCalls as _, Hooked};
 
 #[test]
 fn compaction_frees_space_while_the_store_serves() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Error, KvStore, KvsEngine as _, Options};
+use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Options};
 
 use crate::kvs_recovery::{open, options};
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
+use kvs_testing::EngineCalls as _;
 use support::{Model, Random};
 
 /// Options with small segments, so that a short test rotates segments, compacts and writes checkpoints.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::{Action, Clock, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
+use kvs_testing::EngineCalls as _;
 
 use super::{Model, Random, tiny};
 

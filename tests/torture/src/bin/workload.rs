@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation};
+use kvs_testing::EngineCalls as _;
 use kvs_torture::judge::BACKUP;
 use kvs_torture::report::{key_of, stored, unstored, value_of};
 use kvs_torture::{Change, Random, Report, Script, Task};

@@ -10,12 +10,14 @@ use std::time::{Duration, Instant};
 use proptest::prelude::*;
 
 use super::put_empty;
+use crate::backend::Backend as _;
+use crate::engine_calls::EngineCalls as _;
 use crate::kvs::index::HashKey;
 use crate::kvs::record;
 use crate::log::recovery::test_manifest;
 use crate::log::space::Purpose;
 use crate::storage::MemoryStorage;
-use crate::{Condition, Entries, KvStore, KvsEngine, Mutation, Options, Scan};
+use crate::{Condition, KvStore, KvsEngine, Mutation, Options, Scan};
 
 /// With this hash key, both `KEYS` have the same hash.
 const SECRET: HashKey = HashKey([0; 16]);
@@ -138,7 +140,7 @@ fn run_steps(steps: &[Step]) {
             true
         });
         assert_eq!(shown, KEYS.map(|key| model.get(key.as_bytes()).cloned()));
-        let pages = Entries::new(store.clone(), Scan { max_keys: 1, ..Scan::default() });
+        let pages = store.entries_of(Scan { max_keys: 1, ..Scan::default() });
         let mut found: Vec<_> =
             pages.map(|entry| entry.unwrap()).map(|entry| (entry.key, entry.value.unwrap())).collect();
         found.sort();
@@ -171,5 +173,5 @@ fn a_collision_within_a_line_replaces_the_hash_key() {
     assert_ne!(store.core().reader.index.hash_key(), SECRET);
     store.remove(KEYS[0]).unwrap();
     assert_eq!(store.get(KEYS[1]).unwrap(), Some(KEYS[1].into()));
-    assert_eq!(store.count().unwrap(), 1);
+    assert_eq!(store.count(None).unwrap(), 1);
 }

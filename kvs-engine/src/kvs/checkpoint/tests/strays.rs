@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::backend::Backend as _;
+use crate::engine_calls::EngineCalls as _;
 use crate::storage::MemoryStorage;
 use crate::{KvStore, KvsEngine as _, Mutation, Options};
 
@@ -42,7 +44,7 @@ fn key_with_a_stray_entry_is_read_changed_and_compacted_like_any_other() {
     for (number, (change, wanted)) in changes.into_iter().enumerate() {
         let disk = with_stray_entry();
         let store = open(&disk, u64::MAX);
-        assert_eq!(store.count_database(0), Ok(1), "the entry is in the first space");
+        assert_eq!(store.count(Some(0)), Ok(1), "the entry is in the first space");
         change(&store);
         let wanted = wanted.map(|value| value.as_bytes().to_vec());
         for store in [open(&disk.after_kill(), u64::MAX), store] {

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use kvs_commands::Scripts;
 use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
-use kvs_engine::feed::Feed;
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Clock, Completion, DiskRead, Draft, Error, KeyIterator, KvStore, KvsEngine, Operation, Options, Page, Program,
-    Result, Scan, Source as _, Stats,
+    Backend, Clock, Completion, DiskRead, Draft, KeyIterator, KvStore, KvsEngine, Operation, Options, Program,
+    Source as _, Work,
 };
+use kvs_testing::{Double, Doubled};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{sleep, timeout};
@@ -51,17 +51,19 @@ impl ObservedStore {
     }
 }
 
-impl KvsEngine for ObservedStore {
-    const NAME: &'static str = "observed";
+impl Double for ObservedStore {
+    fn inner(&self) -> &dyn Backend {
+        &self.store
+    }
 
     fn submit(&self, operation: Operation, completion: Completion) {
         self.count_job();
         self.store.submit(operation, completion);
     }
 
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+    fn enqueue_program(&self, program: Box<dyn Program>, completion: Completion) {
         self.count_job();
-        self.store.run(program, completion);
+        self.store.enqueue(Work::Program(program), completion);
         self.store.kick();
     }
 
@@ -96,34 +98,6 @@ impl KvsEngine for ObservedStore {
 
     fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
         self.cold.rehearse(request)
-    }
-
-    fn value_bytes_at_most(&self, key: &[u8]) -> usize {
-        self.store.value_bytes_at_most(key)
-    }
-
-    fn feed(&self) -> Option<Arc<Feed>> {
-        self.store.feed()
-    }
-
-    fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.store.scan(scan)
-    }
-
-    fn stats(&self) -> Stats {
-        self.store.stats()
-    }
-
-    fn flush(&self) -> Result<()> {
-        self.store.flush()
-    }
-
-    fn close(&self) -> Result<()> {
-        self.store.close()
-    }
-
-    fn fatal(&self) -> Option<Error> {
-        self.store.fatal()
     }
 }
 
@@ -160,13 +134,13 @@ impl Fixture {
 
     /// A new server and a new connection, with the same data.
     pub(super) fn restart(self) -> Self {
-        self.engine.close().unwrap();
+        self.engine.store.close().unwrap();
         Self::open(self.setup, None)
     }
 
     /// Like [`restart`](Self::restart).
     pub(super) fn with_credentials(self, credentials: Credentials) -> Self {
-        self.engine.close().unwrap();
+        self.engine.store.close().unwrap();
         Self::open(self.setup, Some(credentials))
     }
 
@@ -189,7 +163,7 @@ impl Fixture {
         limits.slow_request = setup.slow_request.unwrap_or(limits.slow_request);
         let program_limits = ProgramLimits { result_bytes: LONG_BYTES * 3 / 2, ..ProgramLimits::default() };
         let scripts = Scripts::with_limits(DEFAULT_SCRIPT_TIME, program_limits);
-        let server = server_running(engine.clone(), limits, credentials, scripts, setup.is_replicated);
+        let server = server_running(Doubled(engine.clone()), limits, credentials, scripts, setup.is_replicated);
 
         let (client, stream) = tokio::io::duplex(1024 * 1024);
         tokio::spawn(connection_of(&server, stream).serve());

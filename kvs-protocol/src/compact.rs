@@ -1,12 +1,7 @@
 //! Defines the request `compact`, and the state with which each member responds. The request can be repeated, and sent
 //! to any member.
 
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-
-use super::maintenance::invalid;
-use crate::id::RequestId;
-use crate::response::Response;
 
 /// The only section of the response. It has a [`CompactState`] or null for each member.
 pub const SECTION: &str = "compact";
@@ -36,24 +31,4 @@ pub struct CompactState {
     pub reclaimed_bytes: u64,
     /// The directories with former data, which it has not changed.
     pub set_aside: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Line<R> {
-    compact: R,
-    shard: Option<u32>,
-    id: Option<RequestId>,
-}
-
-/// A request with its shard and its id.
-type Decoded = (CompactRequest, Option<u32>, Option<RequestId>);
-
-impl CompactRequest {
-    /// Like [`Maintenance::decode`](super::maintenance::Maintenance::decode).
-    #[must_use]
-    pub fn decode(line: &[u8]) -> Option<Result<Decoded, Response>> {
-        let outline: Line<IgnoredAny> = serde_json::from_slice(line).ok()?;
-        let decoded = serde_json::from_slice(line).map(|Line { compact, shard, id }| (compact, shard, id));
-        Some(decoded.map_err(|_| invalid(outline.id)))
-    }
 }
