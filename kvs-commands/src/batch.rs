@@ -74,6 +74,7 @@ impl Batch {
     /// A batch of one command that [needs a draft](Command::needs_draft).
     #[must_use]
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
+        // A leader of 0.9.0 returns stamps only if the request has this field.
         let stamps = command.asks_for_versions().then(Vec::new);
         Self { stamps, ..Self::new(vec![Step::Command(command)], None, version, scripts) }
     }
@@ -181,10 +182,10 @@ impl Batch {
     /// # Errors
     /// The text is not a batch.
     pub fn from_json(json: &RawValue, scripts: Arc<Scripts>) -> std::result::Result<Self, String> {
-        let (steps, watched, version, scope, received) = wire::decode(json)?;
+        let (steps, watched, version, scope) = wire::decode(json)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self { scope, received, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
+        Ok(Self { scope, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
     }
 
     /// The stored keys whose values the reply may contain.
@@ -349,7 +350,6 @@ impl Program for Batch {
         (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
         draft.scope = self.scope;
-        draft.wants_stamps = self.stamps.is_some();
         let outcome = match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)]) if let Some((client, attempt)) = self.client.zip(self.attempt) => {
                 let this = Try { client, attempt, now: draft.now() };
@@ -370,12 +370,12 @@ impl Program for Batch {
     }
 
     fn to_json(&self) -> Box<RawValue> {
-        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.attached, self.scope)
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, self.scope)
     }
 
     fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {
         self.attached.iter().for_each(|script| detach(script.digest(), script.source()));
-        wire::encode(&self.steps, self.watched.as_deref(), self.version, &[], self.scope)
+        self.to_json()
     }
 
     fn attach(&mut self, digest: String, source: Arc<[u8]>) {

@@ -31,7 +31,7 @@ use tracking::Tracking;
 
 use crate::scope::Scope;
 
-/// How long `CONFIG SET` waits for the other members. A member of an older version never adopts the setting.
+/// How long `CONFIG SET` waits for the other members.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a subscription names.
@@ -95,10 +95,6 @@ impl Channels {
     pub fn group(&self) -> Option<Arc<dyn Group>> {
         self.feed()?.group()
     }
-
-    #[doc(hidden)]
-    #[deprecated = "the delivery of a message does not depend on its entry"]
-    pub fn begin_entry(&self, _index: u64) {}
 
     /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
     #[doc(hidden)]
@@ -223,7 +219,7 @@ impl Channels {
     pub fn subscriptions(&self) -> Subscriptions {
         let mut report = Subscriptions::default();
         if self.notifications.listeners.load(Ordering::SeqCst) > 0 {
-            // Members of all versions look for a name with this prefix.
+            // The other members look for a name with this prefix.
             report.patterns.insert(PREFIX.to_owned(), 0);
         }
         report.notifications = self.notifications.choice();

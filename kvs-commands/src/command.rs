@@ -121,8 +121,6 @@ impl Command {
     /// Whether the command may block its thread for long.
     pub(crate) fn is_slow(&self, is_replicated: bool) -> bool {
         match self.row.pace {
-            // Beside an older member, this member reads the versions from its own store, once that is up to date.
-            _ if self.row.control == Some(Control::Watch) => is_replicated && !self.goes_to_leader,
             Pace::Fast | Pace::AsksMembers => false,
             Pace::NeedsGroup => is_replicated,
             Pace::AllKeys => true,
@@ -156,12 +154,6 @@ impl Command {
     pub fn stamped_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
         watch::read_reply(&unwrap(outcome)?, self.keys().map(Cow::into_owned).collect())
             .ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "use stamped_keys"]
-    pub fn watched_keys(&self, outcome: Outcome) -> Result<Vec<(Vec<u8>, u64)>> {
-        Ok(self.stamped_keys(outcome)?.into_iter().map(|watched| (watched.key, watched.version)).collect())
     }
 
     /// Whether the reply may depend on the subscribers.

@@ -99,7 +99,7 @@ pub(crate) struct Accounts(Mutex<HashMap<u64, Account>>);
 
 impl Accounts {
     /// Charges a request that has run, and marks its draft. This happens with any amount of free space, so that a busy
-    /// producer has no credit when the disk fills up. A member of an older version names no `client`.
+    /// producer has no credit when the disk fills up.
     pub(crate) fn settle(&self, client: Option<u64>, taken: &Taken, draft: &mut kvs_engine::Draft<'_>) {
         let (is_worker, has_removed) = (taken.is_worker.get(), taken.has_removed.get());
         let credit = (is_worker || draft.needs_space() && !has_removed)

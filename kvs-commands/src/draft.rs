@@ -46,24 +46,13 @@ pub(crate) struct Draft<'a, 's> {
     pub(crate) scope: Scope,
     /// Records the commands of a batch.
     pub(crate) taken: Option<&'a Taken>,
-    /// Whether the sender of a `WATCH` can read stamps.
-    pub(crate) wants_stamps: bool,
     /// A pointer, because the table of commands depends on this module.
     pub(crate) call: Call,
 }
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self {
-            keys,
-            scripts,
-            channels: None,
-            notified: Classes::default(),
-            scope: Scope::ALL,
-            taken: None,
-            wants_stamps: false,
-            call,
-        }
+        Self { keys, scripts, channels: None, notified: Classes::default(), scope: Scope::ALL, taken: None, call }
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -290,9 +279,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let Self { scripts, channels, notified, scope, taken, wants_stamps, call, .. } = *self;
-        self.keys
-            .atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, wants_stamps, call }))
+        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
     }
 
     /// Like [`atomically`](Self::atomically), and also returns the keys that `work` has changed.
@@ -300,10 +288,8 @@ impl<'a, 's> Draft<'a, 's> {
         &mut self,
         work: impl FnOnce(&mut Draft) -> Result<T>,
     ) -> Result<(T, Vec<ChangedKey>)> {
-        let Self { scripts, channels, notified, scope, taken, wants_stamps, call, .. } = *self;
-        self.keys.listing_changes(|keys| {
-            work(&mut Draft { keys, scripts, channels, notified, scope, taken, wants_stamps, call })
-        })
+        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
+        self.keys.listing_changes(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
     }
 
     /// Refuses a key that is longer than the limit.

@@ -13,7 +13,7 @@ use crate::table;
 use crate::table::messages::NOTE;
 
 impl Batch {
-    /// A batch that only publishes a note. A leader of an older version replies with an error.
+    /// A batch that only publishes a note.
     #[doc(hidden)]
     #[must_use]
     pub fn of_note(channel: &[u8], payload: &[u8]) -> Self {

@@ -318,7 +318,7 @@ impl Session {
         if selected.is_none() && accesses_keys {
             return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
         }
-        command.goes_to_leader = row.has_leader_form() && self.leader_runs(row);
+        command.goes_to_leader = row.has_leader_form() && self.channels.group().is_some();
         match (self.client.shards(), &self.transaction) {
             (Some(shards), None) => shards.check(row.name, slotted_words(row, words))?,
             (Some(shards), Some(_)) if shards.is_split() => {
@@ -376,13 +376,6 @@ impl Session {
             (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe | Control::Tracking), _) => {}
         }
         Ok(Request::Command(command))
-    }
-
-    /// Whether a command that has a form for the leader goes there. An older leader would refuse it, and any member
-    /// may become the leader meanwhile. `PUBSUB` takes that risk, because it would otherwise cover only this member.
-    fn leader_runs(&self, row: &Row) -> bool {
-        let Some(group) = self.channels.group() else { return false };
-        if row.control == Some(Control::Watch) { !group.has_older_member() } else { !group.has_older_leader() }
     }
 
     /// Ends the transaction. If it was aborted, the function of `command` replies with the error.

@@ -204,6 +204,11 @@ fn a_forwarded_batch_keeps_its_form() {
     let json = r#"{"resp":3,"watched":[["k",0]],"steps":[{"command":{"db":2,"words":["GET",{"base64":"/w=="}]}},{"reply":"+OK\r\n"}]}"#;
     assert_eq!(run(json), (json.to_owned(), Ok(b"*2\r\n_\r\n+OK\r\n".to_vec())));
     assert!(run(&json.replace("GET", "NEWER")).1.is_err_and(|text| text.starts_with("TRYAGAIN")));
+    // The forms of a member of 0.9.0.
+    for (words, reply) in [(r#""ATOMIC","KEYS","*""#, "*0\r\n"), (r#""REPORT","DBSIZE""#, ":0\r\n")] {
+        let json = format!(r#"{{"resp":2,"steps":[{{"command":{{"db":0,"words":[{words}]}}}}]}}"#);
+        assert_eq!(run(&json).1, Ok(reply.into()));
+    }
 }
 
 #[test]
@@ -227,8 +232,7 @@ fn info_shows_only_the_databases_of_its_client_on_the_leader() {
     let received = Batch::from_json(&json, store.scripts_of_leader()).unwrap();
     let reply = String::from_utf8(unwrap(run_batch(&store.engine, received).unwrap()).unwrap()).unwrap();
     assert!(reply.contains("db2:keys=1,") && !reply.contains("db0"), "{reply}");
-    // A leader of 0.8.0 has no command `REPORT`, and so refuses the whole batch.
-    assert!(json.get().contains(r#"["WITHIN","4","REPORT","INFO","keyspace"]"#), "{json}");
+    assert!(json.get().contains(r#"["WITHIN","4","INFO","keyspace"]"#), "{json}");
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Defines `WatchedKey`, and the line in which a leader answers the `WATCH` of a member. The line has the version of each
-//! key, and then the [stamp](kvs_engine::stamps) of each key if the member has asked for them.
-
-use kvs_engine::stamps::NO_STAMP;
+//! key, and then the [stamp](kvs_engine::stamps) of each key.
 
 use crate::args::Args;
 use crate::draft::Draft;
@@ -23,15 +21,13 @@ pub(crate) fn on_leader(draft: &mut Draft, args: Args) -> Result<Value> {
     let mut versions = Vec::new();
     let mut stamps = Vec::new();
     for key in args.keys() {
-        if draft.wants_stamps {
-            stamps.push(draft.watch(&key).to_string());
-        }
+        stamps.push(draft.watch(&key).to_string());
         versions.push(draft.version(&key)?.to_string());
     }
     Ok(Value::Status([versions, stamps].concat().join(" ").into()))
 }
 
-/// Reads the encoded reply of [`on_leader`] for these keys. An older leader sends no stamps.
+/// Reads the encoded reply of [`on_leader`] for these keys.
 pub(crate) fn read_reply(reply: &[u8], keys: Vec<Vec<u8>>) -> Option<Vec<WatchedKey>> {
     let line = str::from_utf8(reply).ok()?.strip_prefix('+')?;
     let numbers: Vec<u64> = line.split_ascii_whitespace().map(|number| number.parse().ok()).collect::<Option<_>>()?;
@@ -39,7 +35,7 @@ pub(crate) fn read_reply(reply: &[u8], keys: Vec<Vec<u8>>) -> Option<Vec<Watched
 
     let mut watched = Vec::new();
     for (position, key) in keys.into_iter().enumerate() {
-        let stamp = stamps.get(position).copied().unwrap_or(NO_STAMP);
+        let stamp = *stamps.get(position)?;
         watched.push(WatchedKey { key, version: versions[position], stamp });
     }
     Some(watched)

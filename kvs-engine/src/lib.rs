@@ -76,8 +76,8 @@ pub use error::{Error, Result};
 pub use execution::cache;
 #[doc(hidden)]
 pub use execution::draft::{
-    CacheUpdate, Change, ChangedKey, Counting, Draft, Effects, Footprint, GroupFacts, Held, KeyPage, KnownSource,
-    Listed, MemoryBudget, OpenString, Paged, Source, Writing, decimal_sum, version_of,
+    CacheUpdate, Change, ChangedKey, Counting, Draft, Effects, Footprint, Held, KeyPage, KnownSource, Listed,
+    MemoryBudget, OpenString, Paged, Source, Writing, decimal_sum, version_of,
 };
 #[doc(hidden)]
 pub use execution::expired_fields;

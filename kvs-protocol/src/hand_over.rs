@@ -5,9 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The opening of the error with which a sealed store refuses its keys.
-#[deprecated = "use Refusal::ReadOnly"]
-pub const READ_ONLY: &str = crate::refusal::Refusal::ReadOnly.opening();
 /// A standby whose last entry is older is late, in milliseconds. An idle archive advances once a minute.
 pub const MAX_STANDBY_LAG_MS: u64 = 120_000;
 /// The maximum length of a [`Successor`], in bytes.

@@ -20,19 +20,6 @@ pub use slots::Slots;
 /// The highest number of shards of a store.
 pub const MAX_SHARDS: u32 = 32;
 
-/// The opening of a redirection.
-#[deprecated = "use Refusal::Moved"]
-pub const MOVED: &str = crate::refusal::Refusal::Moved.opening();
-/// The opening of the error for a slot that no shard serves.
-#[deprecated = "use Refusal::ClusterDown"]
-pub const CLUSTER_DOWN: &str = crate::refusal::Refusal::ClusterDown.opening();
-/// The first word of the error for keys in several slots.
-#[deprecated = "use Refusal::CrossSlot"]
-pub const CROSS_SLOT: &str = "CROSSSLOT ";
-/// The error for a JSON request about all keys that names no shard.
-#[deprecated = "use Refusal::NeedsShard"]
-pub const NEEDS_SHARD: &str = crate::refusal::Refusal::NeedsShard.opening();
-
 /// What a server reports about shards, in `/status` and in `info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

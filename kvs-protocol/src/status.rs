@@ -269,6 +269,8 @@ pub struct Unreachable {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
+    /// Its release is too old for this member.
+    TooOld,
     /// The members have different secrets.
     Secret,
     /// Its name can't be resolved.

@@ -12,8 +12,7 @@ use futures::future::join3;
 use kvs_engine::feed::{Group, Subscribers, SubscriptionChange};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::base::level::ONE_SERVER_LEVEL;
-use crate::node::{Leader, Node};
+use crate::node::Node;
 use questions::Question;
 
 /// The queues are bounded, because each change and question is a pending request of a client.
@@ -43,18 +42,6 @@ impl Group for Clients {
 
     fn round_trip(&self) -> Duration {
         self.node.network.contacts().values().map(|contact| contact.round_trip).max().unwrap_or_default()
-    }
-
-    fn has_older_member(&self) -> bool {
-        self.node.network.has_level_below(ONE_SERVER_LEVEL)
-    }
-
-    fn has_older_leader(&self) -> bool {
-        match self.node.leader() {
-            Leader::Local { .. } => false,
-            Leader::Remote { address, .. } => self.node.network.last_level(&address) < Some(ONE_SERVER_LEVEL),
-            Leader::Unknown => self.has_older_member(),
-        }
     }
 
     fn change_subscriptions(&self, change: SubscriptionChange) {

@@ -36,6 +36,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-12.jsonl"),
     // Level 13 adds no message.
     "",
+    include_str!("../tests/fixtures/messages-14.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

@@ -78,8 +78,8 @@
 //! A member that has lost its data joins under a new node id, because its earlier votes and entries are lost. Without
 //! a majority, the group serves no writes and no linearizable reads until a user calls [`leave_at_next_start`].
 //!
-//! Members of different versions can form a group. Each reports its *level*, and receives only the entries and
-//! messages that this level has.
+//! Members of two consecutive releases can form a group. Each reports its *level*, and refuses a member whose level is
+//! too low.
 //!
 //! # Tests
 //!

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::join;
 use kvs_engine::cache::{Cache, Evict, ReplicateEviction};
 use kvs_engine::collection::Trim;
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
@@ -65,8 +66,8 @@ impl Member {
     /// Opens the member's files. Deletes data that can't be trusted, if the other members can replace it.
     ///
     /// # Errors
-    /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used or the
-    /// data can't be trusted.
+    /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if another member is too old, the address
+    /// can't be used, or the data can't be trusted.
     pub(crate) async fn open(
         directory: &Path,
         options: &Options,
@@ -98,7 +99,9 @@ impl Member {
         let network = Network::open(&own);
         let options = &with_volumes_of(&network, options.clone());
         // Ask before listening. Otherwise members that start together would wait for each other's responses.
-        let lead = if raft.exists() { rebuild::ask_leader(&network).await } else { None };
+        let ask_leader = async { if raft.exists() { rebuild::ask_leader(&network).await } else { None } };
+        let (levels, lead) = join(network.check_levels(), ask_leader).await;
+        levels.map_err(|refusal| Error::io("joining the group", io::Error::other(refusal)))?;
         let listener = Listener::bind(&own.address).await;
         let listener = listener
             .map_err(|error| Error::io(format!("listening on {} for the other members", own.address), error))?;

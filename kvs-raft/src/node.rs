@@ -159,13 +159,9 @@ impl Node {
         }
     }
 
-    /// Whether this member has a list of the members. Until then, it can't know their levels.
-    pub(crate) fn has_group(&self) -> bool {
-        self.raft.metrics().borrow_watched().membership_config.membership().nodes().next().is_some()
-    }
-
     /// The lowest level among the members, unless the group has used the level `wanted`: then no older member can take
     /// part. A missing member counts with the level that it has reported last; `None` if it has reported none.
+    #[expect(dead_code, reason = "it gates a new kind of entry, and this release adds none")]
     pub(crate) fn group_level(&self, wanted: u32) -> Option<u32> {
         if self.frontend.leadership.used_level() >= wanted {
             return Some(wanted);

@@ -5,6 +5,7 @@
 //! * the requests of one connection start in order, and their responses are sent in order, except those of reads;
 //! * a member that has lost acknowledged entries fails at the first request of its leader, and acknowledges nothing more;
 //! * a member whose committed entries contradict those of its leader fails before openraft gets the request;
+//! * no Raft message of a member that is too old reaches openraft;
 //! * an entry or an operation that this member does not know never reaches the log.
 
 use std::fmt::Display;
@@ -26,6 +27,7 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncBufRead;
 use tokio::sync::mpsc;
 
+use crate::base::level;
 use crate::base::lock::Lock as _;
 use crate::base::platform::{Listener, Stream};
 use crate::base::tasks::{sleep, spawn, timeout};
@@ -92,10 +94,16 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     let mut ahead = None;
     let mut remote_reads: Option<RemoteReads> = None;
     let mut registration = None;
+    let mut sender_level = None;
     while let Some(request) = match ahead.take() {
         Some(read) => read?,
         None => read_message(&mut reader, &mut line).await?,
     } {
+        if let Err(cause) = check_sender(&request, sender_level, node) {
+            // The files of a snapshot may follow, so the connection ends here.
+            drop(sender.send(refuse(cause)).await);
+            break;
+        }
         let raft = node.raft.clone();
         let response: Responses = match request {
             Request::Shard(envelope) => {
@@ -103,7 +111,8 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 start(async move { answer.await.map(|answer| Response::Shard(Box::new(answer))) })
             }
             _ if peer == Peer::Shard => refuse("the secret of the shards does not permit this request".to_owned()),
-            Request::Hello { version: VERSION, lead, forwarder, receipts } => {
+            Request::Hello { version: VERSION, level, lead, forwarder, receipts } => {
+                sender_level = level;
                 if let Some(sender) = forwarder {
                     permit = Permit::new(node, sender, receipts);
                 }
@@ -179,6 +188,17 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
         }
     }
     Ok(())
+}
+
+/// Refuses the Raft messages of a member that may be too old. Otherwise it could become a leader that this member can't
+/// reach. `level` is from the `Hello` request of the connection.
+fn check_sender(request: &Request, level: Option<u32>, node: &Node) -> Result<(), String> {
+    let Some(sender) = request.raft_sender() else { return Ok(()) };
+    match level {
+        Some(level) => level::check(level).map_err(|cause| format!("the sender {cause}")),
+        None if node.network.is_new_enough(sender) => Ok(()),
+        None => Err("the sender is too old, or has not responded to a probe of this member".to_owned()),
+    }
 }
 
 /// Reads until the other member closes the connection. Closing it with unread input would reset it, and drop the

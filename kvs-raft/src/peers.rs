@@ -53,6 +53,9 @@ pub(crate) enum Request {
     /// The first request on each connection, and the request of a probe.
     Hello {
         version: u32,
+        /// The level of the sender; `None` up to 0.9.0.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        level: Option<u32>,
         #[serde(skip_serializing_if = "Option::is_none")]
         lead: Option<Lead>,
         /// The node id of the sender, if it forwards requests only on this connection from now on.
@@ -89,6 +92,20 @@ pub(crate) enum Request {
     Scan(WireScan),
     /// A request of another shard. It needs no `Hello` before it.
     Shard(Box<Envelope>),
+}
+
+impl Request {
+    /// The node id of the leader or the candidate that has sent a Raft message; `None` for other requests.
+    pub(crate) fn raft_sender(&self) -> Option<u64> {
+        let vote = match self {
+            Self::Append(request) => &request.vote,
+            Self::Vote(candidacy) | Self::PreVote(candidacy) => &candidacy.vote,
+            Self::TransferLeader(request) => request.from_leader(),
+            Self::Snapshot { vote, .. } => vote,
+            _ => return None,
+        };
+        Some(vote.leader_id().voted_for)
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -25,12 +25,10 @@ use tokio::sync::watch;
 
 use crate::archive::page;
 use crate::base::keys::{self, POSITION_KEY, RESERVED_PREFIX, check_operation};
-use crate::base::level::Feature;
 use crate::base::lock::Lock as _;
 use crate::base::platform::Listener;
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
 use crate::execution::remote_scan;
-use crate::execution::round::check_levels;
 use crate::group::damage;
 use crate::group::health::{Health, not_ready};
 use crate::group::log_compaction::may_have_archive;
@@ -527,11 +525,6 @@ impl KvsEngine for ReplicatedStore {
     fn count_database(&self, database: u8) -> Result<u64> {
         self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
         self.read(|store| Ok(store.count_database(database)?.saturating_sub(keys::count_reserved(store, database))))
-    }
-
-    fn accepts_field_times(&self) -> bool {
-        let node = &self.shared.node;
-        node.has_group() && check_levels(node, Feature::FieldTimes).is_ok()
     }
 
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {

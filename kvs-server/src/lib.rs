@@ -57,12 +57,12 @@ mod tls;
 mod waiting;
 
 pub use command_line::{CommandLine, one_line};
-pub use commands::{Command, Command as Verb, Verdict};
+pub use commands::{Command, Verdict};
+pub use data_dir::DataDir;
 pub use data_dir::identity::{IDENTITY_NAME, Identity};
-pub use data_dir::{DataDir, DataDir as DataFolder};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
 pub use listener::descriptors::raise_limit;
-pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
+pub use logging::{WrittenLog, for_commands as logging_for_commands, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};
 #[doc(hidden)]
 pub use process_memory::memory_limit;

@@ -135,9 +135,6 @@ pub(crate) const STALLED_SUBSCRIBER: Duration = Duration::from_secs(3);
 pub(crate) const MESSAGE_OUTPUT_BYTES: usize = 8 * 1024;
 /// A write waits at most this long for the eviction of the cache. It then runs, and may be refused.
 pub(crate) const EVICTION_DEADLINE: Duration = Duration::from_secs(10);
-/// An alias of [`UNTAKEN_RETRY`].
-#[doc(hidden)]
-pub const READ_AHEAD_RETRY: Duration = UNTAKEN_RETRY;
 /// Minimum transfer rate for large requests and responses, in bytes per second. Without a minimum, a slow client could
 /// occupy memory forever.
 pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
@@ -200,9 +197,6 @@ pub const AUTH_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum request size for a client that has not authenticated yet, in bytes. This is enough to send a token of the
 /// maximum length.
 pub const UNAUTHENTICATED_FRAME_BYTES: usize = 16 * 1024;
-/// An alias of [`UNAUTHENTICATED_FRAME_BYTES`].
-#[doc(hidden)]
-pub const STRANGER_FRAME_BYTES: usize = UNAUTHENTICATED_FRAME_BYTES;
 /// The number of failed authentication attempts after which a connection is closed.
 pub const MAX_FAILED_AUTHS: u32 = 3;
 /// The delay before the response to a failed authentication attempt. Fuzzing builds use a short delay.
@@ -246,22 +240,6 @@ pub const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 pub(crate) const fn transfer_time(bytes: usize) -> Duration {
     Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
 }
-
-#[doc(hidden)]
-#[deprecated = "the server has no such limit"]
-pub const MAX_HELD_READS: usize = 64;
-#[doc(hidden)]
-#[deprecated = "the server has no such limit"]
-pub const LONG_RECORDS: usize = 4;
-#[doc(hidden)]
-#[deprecated = "the server has no such limit"]
-pub const LONG_VALUE_BYTES: usize = 64 * 1024;
-#[doc(hidden)]
-#[deprecated = "the server has no such limit"]
-pub const IN_FLIGHT_PAUSE: Duration = Duration::from_millis(100);
-#[doc(hidden)]
-#[deprecated = "the server has no such limit"]
-pub const IN_FLIGHT_REFUSALS: usize = 16;
 
 /// The configured limits of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use kvs_protocol::secrets::without_credentials;
 use kvs_protocol::version::set_commit;
 use kvs_server::{
     Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, ServerError, Source, Stop, Verdict, WrittenLog,
-    exit_on_signals, keep_secrets_out_of_core_dumps, last_word, one_line, raise_limit, run, start_logging,
-    verb_logging,
+    exit_on_signals, keep_secrets_out_of_core_dumps, last_word, logging_for_commands, one_line, raise_limit, run,
+    start_logging,
 };
 
 /// Up to this memory limit, freed buffers are worth less than the memory that they hold.
@@ -90,7 +90,7 @@ fn run_command(command: Command) -> ExitCode {
         let _ = make_output_private();
     }
     let mut out = io::BufWriter::new(io::stdout().lock());
-    exit_code(start_logging(&verb_logging()).and_then(|()| command.run(&mut out)))
+    exit_code(start_logging(&logging_for_commands()).and_then(|()| command.run(&mut out)))
 }
 
 /// Prints the error of a command, if it has failed.

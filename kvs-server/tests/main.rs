@@ -4,7 +4,6 @@ mod access;
 mod access_matrix;
 mod admin;
 mod against_redis;
-mod aliases;
 mod audit;
 mod clients;
 mod command_line;

@@ -4,7 +4,6 @@
 //! Invariant: an unknown field is an error, because a leader that ignored it would run another batch than was sent.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use kvs_engine::database::DATABASES;
 use kvs_protocol::resp::Version;
@@ -15,18 +14,15 @@ use super::step::Step;
 use crate::command::Command;
 use crate::depth::DEPTH;
 use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
-use crate::lua::Script;
 use crate::scope::Scope;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
 use crate::table::{self, flushes, keys::FLUSH_KEYS, listing};
 
-/// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
-/// transaction. It refuses a whole batch that has an unknown command.
+/// A member of 0.9.0 puts one of these words before a command that has an [atomic form](listing::atomic_form).
 const ATOMIC: &[u8] = b"ATOMIC";
-/// Like [`ATOMIC`], for `DBSIZE`, `INFO` and the other forms that a leader of 0.8.0 lacks.
 const REPORT: &[u8] = b"REPORT";
 /// Precedes the words of a script or a report whose client is limited to some databases, with the bits of that
-/// [`Scope`]. An older leader refuses the batch, instead of running it without the limit.
+/// [`Scope`].
 const WITHIN: &[u8] = b"WITHIN";
 
 /// The watched keys of a transaction, each with its version.
@@ -40,9 +36,6 @@ struct WireBatch<'a, S> {
     watched: Option<Vec<(Text<'a>, u64)>>,
     /// Only one step at a time is a [`WireStep`], in which a short word takes many times its size.
     steps: S,
-    /// The digest and the source of each script, for a leader that keeps no attachments.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    scripts: Vec<(String, Text<'a>)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -87,7 +80,6 @@ pub(super) fn encode(
     steps: &[Step],
     watched: Option<&[(Vec<u8>, u64)]>,
     version: Version,
-    scripts: &[Arc<Script>],
     scope: Scope,
 ) -> Box<RawValue> {
     let bits = (!scope.covers(Scope::DATABASES)).then(|| scope.to_bits().to_string());
@@ -96,8 +88,7 @@ pub(super) fn encode(
             let is_report = listing::is_report(command.row);
             let limit = bits.iter().filter(|_| is_report || command.row.runs_script());
             let limit = limit.flat_map(|bits| [WITHIN, bits.as_bytes()]);
-            let form = if is_report { Some(REPORT) } else { listing::is_listing(command.row).then_some(ATOMIC) };
-            let words = limit.chain(form).chain(command.words());
+            let words = limit.chain(command.words());
             WireStep::Command { db: command.database, words: words.map(text).collect() }
         }
         Step::Reply(reply) => WireStep::Reply(text(reply)),
@@ -106,24 +97,22 @@ pub(super) fn encode(
         resp: version.number(),
         watched: watched.map(|watched| watched.iter().map(|(key, version)| (text(key), *version)).collect()),
         steps: Sequence(steps),
-        scripts: scripts.iter().map(|script| (script.digest().to_owned(), text(script.source()))).collect(),
     };
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
 }
 
-/// The steps of a batch, its watched keys, the protocol of its reply, the scope of its scripts, and their sources.
-type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope, Vec<(String, Arc<[u8]>)>);
+/// The steps of a batch, its watched keys, the protocol of its reply, and the scope of its scripts.
+type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope);
 
 /// The steps are `None` if a newer member has sent a command that this version does not know.
 pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
-    let WireBatch::<Vec<ReadStep>> { resp, watched, steps, scripts } =
+    let WireBatch::<Vec<ReadStep>> { resp, watched, steps } =
         serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
-    let scripts = scripts.into_iter().map(|(digest, Text(source))| (digest, source.into())).collect();
     let scope = steps.iter().rev().find_map(|ReadStep(_, scope)| *scope).unwrap_or(Scope::ALL);
     let steps = steps.into_iter().map(|ReadStep(step, _)| step).collect();
     let watched =
         watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
-    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope, scripts))
+    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope))
 }
 
 fn step_of(step: WireStep<'_>, scope: &mut Option<Scope>) -> Option<Step> {

@@ -150,7 +150,7 @@ impl Setting {
 
     /// Takes note of what the other members have reported.
     pub(super) fn follow(&self, reports: &[Subscriptions]) {
-        let mut names = reports.iter().flat_map(|report| report.channels.keys().chain(report.patterns.keys()));
+        let mut names = reports.iter().flat_map(|report| report.patterns.keys());
         self.has_remote_listeners.store(names.any(|name| name.starts_with(PREFIX)), Ordering::Relaxed);
         reports.iter().flat_map(|report| &report.notifications).for_each(|choice| self.adopt(choice));
     }

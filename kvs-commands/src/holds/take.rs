@@ -141,8 +141,7 @@ fn removed_job<'a>(command: &Command, reply: &'a Value, draft: &mut Draft) -> Re
     let (Value::Bytes(content), Some(removed)) = (reply, draft.taken.and_then(|taken| taken.members.as_ref())) else {
         return Ok(None);
     };
-    // A member of version 0.8.0 also asks for scripts with several keys.
-    let Some(queue) = queues(command).next().filter(|_| command.may_take_job()) else { return Ok(None) };
+    let Some(queue) = queues(command).next() else { return Ok(None) };
     let key = Key::new(queue.database, &queue.name);
     let found = removed.take().into_iter().find(|it| it.member == *content && it.stored_key == key.stored());
     let Some(found) = found else { return Ok(None) };

@@ -28,7 +28,7 @@ const LISTINGS: &[Row] = &[
     row("scan", -2, READ, ANY_KEY, scan, "Returns a page of the keys."),
 ];
 
-/// The forms that a leader of 0.8.0 lacks.
+/// The forms that describe a database or the server.
 const REPORTS: &[Row] = &[
     row("dbsize", 1, READ, ANY_KEY, dbsize, "Returns the number of keys."),
     row("randomkey", 1, READ, ANY_KEY, randomkey, "Returns a key."),
@@ -46,12 +46,7 @@ pub(crate) fn atomic_form(row: &Row) -> Option<&'static Row> {
     LISTINGS.iter().chain(REPORTS).find(|atomic| atomic.name == row.name)
 }
 
-/// Whether a row of a batch is `KEYS` or `SCAN`.
-pub(crate) fn is_listing(row: &Row) -> bool {
-    LISTINGS.iter().any(|listing| listing.name == row.name)
-}
-
-/// Whether a row of a batch is any other [atomic form](atomic_form).
+/// Whether a row of a batch is an [atomic form](atomic_form) other than `KEYS` and `SCAN`.
 pub(crate) fn is_report(row: &Row) -> bool {
     row.keys.are_computed && REPORTS.iter().any(|report| report.name == row.name)
 }

@@ -9,7 +9,7 @@ use crate::draft::Draft;
 use crate::limits::MAX_DELIVERED_ENTRIES;
 use crate::movable::Movable;
 use crate::row::{Awaited, FETCH, FINISH, REMOVE, Row, WRITE, parent_row, row};
-use crate::value::{Blocked, Failure, OK, Result, Value};
+use crate::value::{Failure, OK, Result, Value};
 
 const KEY: Keys = Keys::at(2, 2, 1);
 /// A read that finds nothing records its consumer's time only after this long, in milliseconds. Each record is a
@@ -137,8 +137,7 @@ fn xreadgroup(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Ok(match (found.is_empty(), timeout) {
         (false, _) => Value::ByKey(found),
         (true, None) => Value::NilArray,
-        // An entry goes to one consumer of each group. A member of an older version can only wake them all.
-        (true, Some(timeout)) => Blocked { wakes_all: true, ..blocked(&keys, timeout, Value::NilArray) }.into(),
+        (true, Some(timeout)) => blocked(&keys, timeout, Value::NilArray).into(),
     })
 }
 

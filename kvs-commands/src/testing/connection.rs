@@ -89,8 +89,12 @@ impl Connection {
         batch.attach_scripts();
         if self.route == Route::Forwarded {
             let stamps = batch.stamps().unwrap_or_default().to_vec();
-            batch =
-                Batch::from_json(&batch.to_json(), self.store.scripts_of_leader()).expect("a batch can be read back");
+            let mut attachments = Vec::new();
+            let json = batch.to_detached_json(&mut |name, text| attachments.push((name.to_owned(), text.into())));
+            batch = Batch::from_json(&json, self.store.scripts_of_leader()).expect("a batch can be read back");
+            for (name, text) in attachments {
+                batch.attach(name, text);
+            }
             batch.set_stamps(stamps);
         }
         run_batch(&self.store.engine, batch.with_channels(self.host.channels()))

@@ -12,7 +12,6 @@ pub(crate) mod btree;
 mod changes;
 mod content;
 mod decimal;
-mod group_facts;
 mod memory;
 mod operations;
 mod parts;
@@ -32,7 +31,6 @@ use siphasher::sip::SipHasher13;
 use changes::Changes;
 pub(crate) use content::{Collection, Content, ContentChange};
 pub use decimal::sum as decimal_sum;
-pub use group_facts::GroupFacts;
 pub use memory::{Footprint, MemoryBudget};
 pub use seal::CacheUpdate;
 pub(crate) use seal::Sealed;
@@ -117,7 +115,7 @@ pub struct Draft<'a> {
     /// Whether the source or the changes may have a collection.
     may_have_collections: bool,
     /// `None` unless the changes become an [entry of a group's log](Self::prepare_for_entry).
-    pub(crate) group: Option<GroupFacts<'a>>,
+    pub(crate) group_may_have_watchers: Option<&'a dyn Fn() -> bool>,
     /// Whether the events of a round need the whole values of paged strings.
     pub(crate) joins_events: bool,
     limits: Limits,
@@ -198,7 +196,7 @@ impl<'a> Draft<'a> {
             flushes: DraftFlushes::default(),
             may_use_reserve: false,
             adds_trash: true,
-            group: None,
+            group_may_have_watchers: None,
             joins_events: false,
             limits,
             now,
@@ -210,10 +208,11 @@ impl<'a> Draft<'a> {
         (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
     }
 
-    /// Prepares a round whose changes become one entry of a group's log.
+    /// Prepares a round whose changes become one entry of a group's log. `may_have_watchers` says whether a member may
+    /// keep the values of changes for a `watch`. The round calls it only if it has changed a paged string.
     #[doc(hidden)]
-    pub fn prepare_for_entry(&mut self, group: GroupFacts<'a>) {
-        self.group = Some(group);
+    pub fn prepare_for_entry(&mut self, may_have_watchers: &'a dyn Fn() -> bool) {
+        self.group_may_have_watchers = Some(may_have_watchers);
     }
 
     /// Makes the draft take part in the watches and flushes of its store. Call it before the first request.

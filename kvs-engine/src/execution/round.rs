@@ -30,7 +30,6 @@ use crate::execution::write_counts::WrittenDatabases;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Operation, Outcome};
 use crate::interface::reserve_share::ReserveShare;
-use crate::pages::head::has_groups;
 
 /// A round takes no further request when its changes, events and results have this many bytes.
 const MAX_BYTES: usize = 256 * 1024;
@@ -106,25 +105,6 @@ impl<'a> Admission<'a> {
     /// The changed keys of clients, each with its new type as it is stored; `None` for a removal.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], Option<Kind>)> {
         self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
-    }
-
-    /// Whether the request has changed a hash with a field that expires.
-    #[must_use]
-    pub fn has_field_times(&self) -> bool {
-        self.changes.iter().flat_map(|(_, content)| content).any(|content| match content {
-            Content::Text(held) => held.field_times().is_some(),
-            Content::Collection(collection) => collection.head.field_times.is_some(),
-        })
-    }
-
-    /// Whether the request has changed a stream that has consumer groups.
-    #[must_use]
-    pub fn has_groups(&self) -> bool {
-        let mut streams = self.changes.iter().flat_map(|(_, content)| content).filter(|it| it.kind() == Kind::Stream);
-        streams.any(|stream| match stream {
-            Content::Text(held) => has_groups(&held.value),
-            Content::Collection(collection) => !collection.head.roots[1].is_empty(),
-        })
     }
 }
 

@@ -61,7 +61,7 @@ impl Timing {
             // A restarted leader must win a new election. In a power failure it may have lost log entries that it had
             // already sent. If it resumed its old term, it would write different entries at the same indexes.
             enable_leader_restore: Some(false),
-            // A member of level 1 does not notice that its disk was reverted. Let it catch up.
+            // Otherwise a member whose disk was reverted could make the leader panic, before a probe stops that member.
             allow_log_reversion: Some(true),
             ..Config::default()
         }

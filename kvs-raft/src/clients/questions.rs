@@ -7,7 +7,6 @@ use std::sync::Arc;
 use futures::future::join_all;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::platform;
 use crate::base::tasks::{spawn, timeout};
 use crate::node::Node;
@@ -36,7 +35,7 @@ async fn ask_all(node: &Node, question: String) -> Vec<String> {
     let valid_for = timing.silence().saturating_sub(2 * timing.round_trip);
     let until = node.own.clock.now().saturating_add(valid_for.as_millis().try_into().unwrap_or(u64::MAX));
     let request = &Request::Ask { question, until };
-    let members = node.network.responding(ONE_SERVER_LEVEL);
+    let members = node.network.responding();
     let asked = members.iter().map(|(address, member)| timeout(timing.silence(), ask(node, address, *member, request)));
     join_all(asked).await.into_iter().filter_map(|answer| answer.flatten().ok()).collect()
 }

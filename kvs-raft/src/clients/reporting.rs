@@ -17,7 +17,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, oneshot};
 
 use super::counting;
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::{sleep, spawn, timeout};
 use crate::node::Node;
@@ -58,8 +57,8 @@ struct OwnSubscribers {
     counts: BTreeMap<Subject, usize>,
     /// The subjects whose numbers are not in a report yet.
     changed: BTreeSet<Subject>,
-    /// The batches of changes that wait for a position, oldest first. An older leader gives them `None`.
-    waiting: Vec<oneshot::Sender<Option<EntryId>>>,
+    /// The batches of changes that wait for a position, oldest first.
+    waiting: Vec<oneshot::Sender<EntryId>>,
     /// Adds a change to the last batch, until a report includes that batch.
     open_batch: Option<UnboundedSender<Done>>,
 }
@@ -190,15 +189,12 @@ impl Link {
         Ok(Self::Remote(node.network.take(address, *leader).await?.keep().await?))
     }
 
-    /// Returns the position of the report; `None` if the leader is too old to count.
-    async fn send(&mut self, node: &Node, report: SubscriberReport) -> io::Result<Option<EntryId>> {
+    /// Returns the position of the report.
+    async fn send(&mut self, node: &Node, report: SubscriberReport) -> io::Result<EntryId> {
         match self {
-            Self::Local(registration) => {
-                counting::count(node, registration, report).await.map(Some).map_err(io::Error::other)
-            }
-            Self::Remote(connection) if connection.level < ONE_SERVER_LEVEL => Ok(None),
+            Self::Local(registration) => counting::count(node, registration, report).await.map_err(io::Error::other),
             Self::Remote(connection) => match connection.call(&Request::Subscribers(report)).await? {
-                Response::Position(position) => Ok(Some(position)),
+                Response::Position(position) => Ok(position),
                 other => Err(unexpected(other)),
             },
         }
@@ -221,11 +217,7 @@ fn elected(node: &Node) -> Option<Elected> {
     Some(Elected { term: metrics.current_term, leader, address })
 }
 
-async fn finish_batch(
-    node: Arc<Node>,
-    position: oneshot::Receiver<Option<EntryId>>,
-    mut changes: UnboundedReceiver<Done>,
-) {
+async fn finish_batch(node: Arc<Node>, position: oneshot::Receiver<EntryId>, mut changes: UnboundedReceiver<Done>) {
     let reached = timeout(PATIENCE_FACTOR * node.own.timing.outage(), reach(&node, position)).await;
     let boundary = reached.unwrap_or(Boundary::Unknown);
 
@@ -236,12 +228,8 @@ async fn finish_batch(
 }
 
 /// Waits for the position of a change, and until this member has applied it.
-async fn reach(node: &Node, position: oneshot::Receiver<Option<EntryId>>) -> Boundary {
-    let (term, index) = match position.await {
-        Ok(Some(position)) => position,
-        Ok(None) => return Boundary::Now,
-        Err(_) => return Boundary::Unknown,
-    };
+async fn reach(node: &Node, position: oneshot::Receiver<EntryId>) -> Boundary {
+    let Ok((term, index)) = position.await else { return Boundary::Unknown };
     let leadership = &node.frontend.leadership;
     while (leadership.applied_term(), leadership.applied_index()) < (term, index) {
         sleep(APPLY_CHECK).await;

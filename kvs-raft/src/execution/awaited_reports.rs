@@ -3,7 +3,6 @@
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::tasks::Instant;
 use crate::node::Node;
 
@@ -29,9 +28,9 @@ impl AwaitedReports {
     }
 }
 
-/// The ids of this member, and of the other members that respond and report their subscribers.
+/// The ids of this member, and of the other members that respond.
 fn reporters(node: &Node) -> Vec<u64> {
     let members = node.raft.metrics().borrow_watched().membership_config.clone();
-    let others = node.network.responding(ONE_SERVER_LEVEL).into_iter().map(|(_, member)| member);
+    let others = node.network.responding().into_iter().map(|(_, member)| member);
     others.filter(|member| members.membership().get_node(member).is_some()).chain([*node.raft.node_id()]).collect()
 }

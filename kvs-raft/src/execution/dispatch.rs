@@ -52,8 +52,7 @@ pub(crate) async fn dispatch(node: &Arc<Node>) {
             queue.refuse(batch);
         } else {
             queue.requeue(batch);
-            // Forwarded operations must not wait behind those of this member. A former leader of level 1 passes on
-            // what this member has forwarded to it, so the two would wait for each other.
+            // Forwarded operations must not wait behind those of this member.
             queue.prefer_forwarded();
             sleep(LEADER_CHECK).await;
         }

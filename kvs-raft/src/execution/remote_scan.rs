@@ -8,7 +8,6 @@ use futures::future::select_ok;
 use kvs_engine::database::DATABASES;
 use kvs_engine::{Error, Kind, KvsEngine as _, Page, Result, Scan};
 
-use crate::base::level::SCAN_LEVEL;
 use crate::base::platform;
 use crate::base::tasks::timeout;
 use crate::node::Node;
@@ -24,7 +23,7 @@ pub(crate) async fn request(node: Arc<Node>, database: u8, scan: Scan) -> Result
     let (node, applied) = (&*node, node.frontend.leadership.applied_index());
     let request = &Request::Scan(WireScan::new(database, applied, scan));
     let mut asked = Vec::new();
-    for (address, contact) in node.network.contacts().into_iter().filter(|(_, it)| it.hello.level() >= SCAN_LEVEL) {
+    for (address, contact) in node.network.contacts() {
         asked.push(Box::pin(async move {
             match node.network.take(&address, contact.hello.node).await?.call(request).await? {
                 Response::Page(page) => Ok(page),

@@ -4,22 +4,17 @@
 //! Invariant: a round changes neither the store nor the overlay, so the leader can discard it, and run its requests
 //! again.
 
-use std::cell::LazyCell;
 use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::stamps::DraftStamps;
-use kvs_engine::{
-    Action, Admission, CacheUpdate, Error, GroupFacts, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing,
-    deadline,
-};
+use kvs_engine::{Admission, CacheUpdate, Error, Operation, Outcome, Ran, Result, Work, Writing, deadline};
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::{LEAD_NOTE, UPKEEP};
 
 use crate::base::keys::POSITION_KEY;
-use crate::base::level::{Feature, JOURNAL_LEVEL, PAGED_STRING_LEVEL};
 use crate::base::platform;
 use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
@@ -67,32 +62,15 @@ impl Round {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
-        let may_use = [Feature::Databases, Feature::Collections, Feature::Groups, Feature::FieldTimes]
-            .map(|it| LazyCell::new(move || check_levels(node, it)));
-        let admit_key =
-            |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
         let admit = |request: &Admission<'_>| {
-            if space.is_err() && !request.share.fits(|| store.used_quarters()) {
-                return space.clone();
-            }
-            request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
-            if request.has_field_times() {
-                (*may_use[Feature::FieldTimes as usize]).clone()?;
-            }
-            if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }
+            if space.is_err() && !request.share.fits(|| store.used_quarters()) { space.clone() } else { Ok(()) }
         };
         if batch.requests().any(|work| matches!(work, Work::Program(program) if program.begins_watch())) {
             node.record_watch();
         }
-        let may_patch = space.is_ok()
-            && batch.requests().any(may_write_pages)
-            && node.group_level(JOURNAL_LEVEL) >= Some(JOURNAL_LEVEL);
         let view = View {
-            cache: (&store, if may_patch { Writing::Patches } else { Writing::Images }),
-            group: GroupFacts {
-                allows_paging: &|| node.group_level(PAGED_STRING_LEVEL) >= Some(PAGED_STRING_LEVEL),
-                may_have_watchers: &|| node.may_have_watchers(),
-            },
+            cache: (&store, if space.is_ok() { Writing::Patches } else { Writing::Images }),
+            may_have_watchers: &|| node.may_have_watchers(),
             fence: &node.frontend.store.fence(),
             feed: &node.frontend.store.feed,
             read: |key: &[u8], wants_value| match overlay.get(key) {
@@ -158,38 +136,8 @@ impl Round {
     }
 }
 
-fn may_write_pages(work: &Work) -> bool {
-    matches!(
-        work,
-        Work::Program(_)
-            | Work::Operation(
-                Operation::Transaction { .. }
-                    | Operation::Update { action: Action::Append { .. } | Action::Expire { .. }, .. }
-            )
-    )
-}
-
 /// The time of the entries never goes back, so it stays ahead of a clock that was set back. This note lets a restore
 /// find an entry by the time of that clock. A lead around the threshold must not look like a change in each entry.
 fn lead_note(lead_ms: u64) -> Option<(Vec<u8>, Vec<u8>)> {
     (lead_ms >= Lead::TOLERANCE_MS / 2).then(|| (LEAD_NOTE.to_vec(), lead_ms.to_string().into_bytes()))
-}
-
-/// Checks that the group may use a feature.
-pub(crate) fn check_levels(node: &Node, feature: Feature) -> Result<()> {
-    let refusal = match node.group_level(feature.level()) {
-        Some(level) if level >= feature.level() => return Ok(()),
-        Some(_) => feature.old_member(),
-        None => feature.silent_member(),
-    };
-    // The group may have been founded over a store that had such keys.
-    let store = node.frontend.store.get();
-    let has_databases = || store.database_stats().unwrap_or_default().iter().any(|stats| stats.database != 0);
-    let is_in_use = match feature {
-        Feature::Databases => store.may_have_collections() || has_databases(),
-        Feature::Collections => store.may_have_collections(),
-        Feature::Groups => false,
-        Feature::FieldTimes => store.may_have_field_times(),
-    };
-    if is_in_use { Ok(()) } else { Err(refusal) }
 }

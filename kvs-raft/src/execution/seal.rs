@@ -5,7 +5,6 @@
 
 use kvs_protocol::channels::{SEAL_NOTE, SEAL_REQUEST};
 
-use crate::base::level::SEAL_LEVEL;
 use crate::node::Node;
 use crate::ownership::fence::Fence;
 use crate::storage::proposal::Message;
@@ -16,11 +15,8 @@ pub(super) fn grant(node: &Node, messages: &mut [Message]) -> bool {
     request.filter(|_| is_possible(node)).map(|request| request.channel = SEAL_NOTE.to_vec()).is_some()
 }
 
-/// An older member would ignore the seal, so each member must have reported its level. After a forced hand-over, the
-/// successor serves already, and a cluster that returns without one of its members must be sealed too.
+/// A shard can't be sealed.
 fn is_possible(node: &Node) -> bool {
-    let store = &node.frontend.store;
-    let is_forced = store.notes.archive().is_some_and(|archive| archive.handed_over.is_some());
-    let is_whole_store = matches!(store.ownership.fence(), Fence::Open) && !store.ownership.wants_several();
-    is_whole_store && (is_forced || node.group_level(SEAL_LEVEL) >= Some(SEAL_LEVEL))
+    let ownership = &node.frontend.store.ownership;
+    matches!(ownership.fence(), Fence::Open) && !ownership.wants_several()
 }

@@ -3,7 +3,7 @@
 //! damaged member exits, and its next start rebuilds it (see `rebuild.rs`).
 //!
 //! Invariant: a member that can apply entries keeps its data until each other member responds, and has found no damage
-//! in a pass that began after the report. An older version never reports such a pass. No clocks are compared.
+//! in a pass that began after the report. No clocks are compared.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use kvs_engine::{Error, KvsEngine as _};
 
-use crate::base::level::SCRUB_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::group::hand_over::successor;
 use crate::group::rebuild::others_have_everything;
@@ -89,9 +88,6 @@ pub(crate) fn count(node: &Node) -> u64 {
 /// Names each damaged member, and says what happens next.
 pub(super) fn warnings(node: &Node) -> Vec<String> {
     let next = match count(node) {
-        1 if node.network.contacts().values().any(|contact| contact.hello.level() < SCRUB_LEVEL) => {
-            "it gets no new copy until all members are upgraded, because an older version has no scrub"
-        }
         1 if node.own.members.len() > 2 => "it gets a new copy when all other members are up and have passed a scrub",
         _ => "no member gets a new copy automatically; follow the runbook KvsMembersDamaged",
     };

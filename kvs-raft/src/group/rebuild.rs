@@ -202,8 +202,7 @@ pub(super) fn others_have_everything(hellos: &[Hello], node: u64, group: Option<
             || group.is_some_and(|own| hello.group.as_ref() == Some(own))
     };
     hellos.iter().filter(has_this_member).any(|leader| {
-        // A leader of level 1 does not report the entries of its voters.
-        let is_complete = |voter: u64| leader.lead.as_ref().is_none_or(|lead| lead.is_complete_on(voter));
+        let is_complete = |voter: u64| leader.lead.as_ref().is_some_and(|lead| lead.is_complete_on(voter));
         let responds = |voter: u64| hellos.iter().any(|hello| hello.node == voter);
         leader.voters.iter().filter(|voter| responds(**voter) && is_complete(**voter)).count() > leader.voters.len() / 2
     })

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::future::join;
 use tokio::sync::Notify;
 
-use crate::base::level::LISTEN_LEVEL;
 use crate::base::tasks::{sleep, timeout};
 use crate::node::{Leader, Node};
 use crate::peers::Request;
@@ -39,7 +38,6 @@ pub(crate) async fn report_listeners(node: Arc<Node>) {
 
 async fn report(node: &Node) -> Option<()> {
     let Leader::Remote { node: leader, address } = node.leader() else { return None };
-    node.network.last_level(&address).filter(|level| *level >= LISTEN_LEVEL)?;
     let mut connection = node.network.take(&address, leader).await.ok()?;
     connection.call(&Request::Listen(*node.raft.node_id())).await.ok().map(drop)
 }

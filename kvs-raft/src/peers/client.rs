@@ -27,7 +27,6 @@ use super::network::Network;
 use super::route::Lease;
 use super::snapshot::send_snapshot;
 use super::{Request, Response, pacer};
-use crate::base::level::LISTEN_LEVEL;
 use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::{Timing, allowance};
 use crate::storage::snapshot::Snapshot;
@@ -106,7 +105,7 @@ impl RaftNetworkV2<Types> for Peer {
         Box::pin(async move {
             let (peer, connection, timing) = (&*self, self.connection().await?, self.peers.own.timing);
             // A follower needs time to report its listeners to a new leader.
-            let reports_from = (connection.level >= LISTEN_LEVEL).then(|| Instant::now() + timing.silence());
+            let reports_from = Instant::now() + timing.silence();
             let requests = pacer::pace(requests, &peer.peers.own.followers, peer.node, reports_from);
             let appends = Appends { requests, has_sent_all: false, connection, timing, sent: VecDeque::new() };
             // The stream ends after an error, and after an append that the member has rejected.

@@ -1,5 +1,5 @@
 //! Opens an authenticated connection to another member, and exchanges requests and responses over it. Each connection
-//! starts with a `Hello` request, which checks the protocol version.
+//! starts with a `Hello` request, which checks the protocol version and the level.
 //!
 //! A connection survives a cancelled call. It counts the responses that it still expects, and the next user skips them.
 
@@ -10,11 +10,11 @@ use futures::FutureExt as _;
 use openraft::Instant as _;
 use tokio::io::{AsyncBufReadExt as _, BufReader, ReadHalf, WriteHalf, split};
 
-use super::hello::Hello;
+use super::hello::{Hello, Lead};
 use super::local_member::LocalMember;
 use super::secure::{Link, Peer};
 use super::{Request, Response, VERSION, read_message, write_line};
-use crate::base::level::FIRST_LEVEL;
+use crate::base::level::{self, LEVEL};
 use crate::base::platform::{self, Endpoint};
 use crate::base::tasks::{Instant, timeout};
 
@@ -28,8 +28,6 @@ pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
 pub(crate) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
-    /// The level of the other member.
-    pub(crate) level: u32,
     line: Vec<u8>,
     /// The number of requests without a response.
     unanswered: usize,
@@ -45,34 +43,33 @@ impl Connection {
     /// Connects, and returns the [`Hello`] of the other member.
     ///
     /// # Errors
-    /// I/O errors, and `TimedOut`.
+    /// I/O errors, `TimedOut`, and [`TooOld`](level::TooOld).
     pub(crate) async fn open(endpoint: &Endpoint, own: &LocalMember) -> io::Result<(Self, Hello)> {
         let opening = async {
             let (reader, writer) =
                 halves(own.security.connect(platform::connect(endpoint).await?, Peer::Member).await?);
-            let (level, line, waiting_since) = (FIRST_LEVEL, Vec::new(), Instant::now());
+            let (line, waiting_since) = (Vec::new(), Instant::now());
             let mut connection =
-                Self { reader, writer, level, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
+                Self { reader, writer, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
             let hello = connection.request_hello(own).await?;
-            connection.level = hello.level();
             Ok((connection, hello))
         };
         timeout(own.timing.patience(), opening).await?
     }
 
     pub(crate) async fn request_hello(&mut self, own: &LocalMember) -> io::Result<Hello> {
-        match self.call(&Request::Hello { version: VERSION, lead: own.lead(), forwarder: None, receipts: None }).await?
-        {
-            Response::Hello(hello) => Ok(*hello),
-            other => Err(unexpected(other)),
-        }
+        self.hello(own.lead(), None, None).await
     }
 
-    /// Makes the other member refuse what the member `node` has forwarded on other connections. An older version only
-    /// responds. Returns [`Hello::receipts_term`].
+    /// Makes the other member refuse what the member `node` has forwarded on other connections. Returns
+    /// [`Hello::receipts_term`].
     pub(super) async fn begin_forwarding(&mut self, node: u64, receipts: Option<u64>) -> io::Result<Option<u64>> {
-        match self.call(&Request::Hello { version: VERSION, lead: None, forwarder: Some(node), receipts }).await? {
-            Response::Hello(hello) => Ok(hello.receipts_term),
+        Ok(self.hello(None, Some(node), receipts).await?.receipts_term)
+    }
+
+    async fn hello(&mut self, lead: Option<Lead>, forwarder: Option<u64>, receipts: Option<u64>) -> io::Result<Hello> {
+        match self.call(&Request::Hello { version: VERSION, level: Some(LEVEL), lead, forwarder, receipts }).await? {
+            Response::Hello(hello) => level::check(hello.level()).map(|()| *hello).map_err(io::Error::other),
             other => Err(unexpected(other)),
         }
     }

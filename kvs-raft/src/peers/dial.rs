@@ -12,11 +12,20 @@ use kvs_protocol::status::{Cause, Unreachable};
 use super::connection::Connection;
 use super::hello::Hello;
 use super::local_member::LocalMember;
+use crate::base::level::TooOld;
 use crate::base::platform::{self, Endpoint};
 use crate::base::tasks::timeout;
 
 /// Describes a member whose connection has failed.
 pub(crate) fn unreachable(address: &str, error: &io::Error) -> Unreachable {
+    if error.get_ref().is_some_and(|inner| inner.is::<TooOld>()) {
+        return Unreachable {
+            address: address.to_owned(),
+            cause: Cause::TooOld,
+            message: format!("{address} {error}"),
+        };
+    }
+
     let (cause, advice) = match error.kind() {
         io::ErrorKind::ConnectionRefused => (Cause::Refused, "; check that its server runs"),
         io::ErrorKind::TimedOut => (Cause::Timeout, "; check its machine, the network and firewalls"),

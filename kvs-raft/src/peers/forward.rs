@@ -17,7 +17,6 @@ use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
 use super::read_link::ReadLink;
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::base::tasks::{Task, sleep};
@@ -38,7 +37,6 @@ pub(crate) struct Forwarder {
 
 struct LeaderConnection {
     leader: u64,
-    level: u32,
     writer: Writer,
     attachments: Attachments,
     in_flight: Arc<Mutex<InFlight>>,
@@ -92,15 +90,13 @@ impl Forwarder {
                 connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
-        if connection.level >= ONE_SERVER_LEVEL {
-            let follower = self.metrics.borrow_watched().id;
-            connection.reads.send(&mut batch, follower, self.frontend.store.local.term());
-            if batch.is_empty() {
-                return Ok(());
-            }
-            batch.waive_receipts(&self.frontend.queue.open_reads);
+        let follower = self.metrics.borrow_watched().id;
+        connection.reads.send(&mut batch, follower, self.frontend.store.local.term());
+        if batch.is_empty() {
+            return Ok(());
         }
-        let (line, count) = encode(&batch, connection.level, &mut connection.attachments);
+        batch.waive_receipts(&self.frontend.queue.open_reads);
+        let (line, count) = encode(&batch, &mut connection.attachments);
         self.frontend.queue.requeue_after(&mut batch, count);
         let sent = {
             let mut in_flight = connection.in_flight.locked();
@@ -131,7 +127,7 @@ impl Forwarder {
         let (own, network, frontend) = (Arc::clone(&self.own), Arc::clone(&self.network), Arc::clone(&self.frontend));
         let (mut metrics, id) = (self.metrics.clone(), platform::random());
         let link = LeaderLink { own, network, frontend, metrics: metrics.clone(), leader, address: address.to_owned() };
-        let (Connection { reader, writer, level, .. }, receipts_term) = tokio::select! {
+        let (Connection { reader, writer, .. }, receipts_term) = tokio::select! {
             biased;
             opened = link.open(Some(id)) => opened?,
             _ = metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
@@ -145,7 +141,6 @@ impl Forwarder {
             Task::spawn(link.receive_all(reader, receipts_term, Arc::clone(&in_flight), Arc::clone(&reads)));
         Ok(LeaderConnection {
             leader,
-            level,
             writer,
             attachments: Attachments::default(),
             in_flight,
@@ -157,7 +152,7 @@ impl Forwarder {
 
 /// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit). Returns their number
 /// too.
-fn encode(batch: &PendingBatch, level: u32, sent: &mut Attachments) -> (Vec<u8>, usize) {
+fn encode(batch: &PendingBatch, sent: &mut Attachments) -> (Vec<u8>, usize) {
     let mut line = br#"{"submit":["#.to_vec();
     let mut count = 0;
     for (work, waives_receipt) in batch.with_waivers() {
@@ -168,9 +163,9 @@ fn encode(batch: &PendingBatch, level: u32, sent: &mut Attachments) -> (Vec<u8>,
             line.push(b',');
         }
         if waives_receipt {
-            work::encode_without_receipt(work, level, sent, &mut line);
+            work::encode_without_receipt(work, sent, &mut line);
         } else {
-            work::encode(work, level, sent, &mut line);
+            work::encode(work, sent, &mut line);
         }
         count += 1;
     }
@@ -185,7 +180,6 @@ mod tests {
     use kvs_engine::{Completion, Operation, Outcome, Program, Work};
 
     use super::*;
-    use crate::base::level::LEVEL;
     use crate::base::platform::simulate;
     use crate::requests::pending::Origin;
     use crate::requests::queue::Queue;
@@ -197,8 +191,9 @@ mod tests {
         queue
     }
 
-    fn encode(batch: &PendingBatch, level: u32) -> (Vec<u8>, usize) {
-        super::encode(batch, level, &mut Attachments::default())
+    fn encode(batch: &PendingBatch) -> (String, usize) {
+        let (line, count) = super::encode(batch, &mut Attachments::default());
+        (String::from_utf8(line).unwrap(), count)
     }
 
     fn write(key: &str) -> Work {
@@ -206,12 +201,11 @@ mod tests {
     }
 
     #[test]
-    fn each_leader_gets_the_form_of_its_level() {
+    fn programs_and_operations_keep_their_form() {
         simulate(0, async {
             let get = Work::Operation(Operation::Get { key: b"k".into() });
             let batch = queue_of([write("k"), get]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
-            assert!(include_str!("../../tests/fixtures/messages-3.jsonl").ends_with(&line(LEVEL)));
+            assert!(include_str!("../../tests/fixtures/messages-3.jsonl").ends_with(&encode(&batch).0));
         });
     }
 
@@ -254,33 +248,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_of_level_8_learns_the_client() {
-        simulate(0, async {
-            let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
-            let batch = queue_of([work]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
-            assert_eq!(line(8), include_str!("../../tests/fixtures/messages-8.jsonl"));
-            assert_eq!(line(7), line(8).replace(r#","client":7"#, ""));
-        });
-    }
-
-    #[test]
-    fn a_leader_of_level_9_gets_an_attachment_once() {
+    fn the_leader_gets_an_attachment_once() {
         simulate(0, async {
             let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()])))));
-            let (line, _) = encode(&queue_of(works).next_batch().await.unwrap(), 9);
-            assert!(include_bytes!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
+            let (line, _) = encode(&queue_of(works).next_batch().await.unwrap());
+            let line = line.replace(r#","stamps":[41],"hold":{"id":9,"queues":[1]}"#, "");
+            assert!(include_str!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
         });
     }
 
     #[test]
-    fn only_a_leader_of_level_12_gets_stamps_and_holds() {
+    fn the_leader_gets_the_client_stamps_and_holds() {
         simulate(0, async {
             let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
             let batch = queue_of([work]).next_batch().await.unwrap();
-            let line = |level| String::from_utf8(encode(&batch, level).0).unwrap();
-            assert!(include_str!("../../tests/fixtures/messages-12.jsonl").starts_with(&line(12)));
-            assert_eq!(line(11), line(12).replace(r#","stamps":[41],"hold":{"id":9,"queues":[1]}"#, ""));
+            assert!(include_str!("../../tests/fixtures/messages-12.jsonl").starts_with(&encode(&batch).0));
         });
     }
 
@@ -289,7 +271,7 @@ mod tests {
         simulate(0, async {
             let queue = queue_of([write(&"k".repeat(MAX_BYTES)), write("a"), write("b")]);
             let mut first = queue.next_batch().await.unwrap();
-            let count = encode(&first, LEVEL).1;
+            let count = encode(&first).1;
             queue.requeue_after(&mut first, count);
             let second = queue.next_batch().await.unwrap();
             queue.requeue(first);

@@ -2,7 +2,7 @@
 //! several times a second as a *probe*.
 //!
 //! Invariant: a member ignores the fields of a `Hello` that it does not know, and every field of level 2 or higher is
-//! optional. A `Hello` therefore works between all levels.
+//! optional. So a member can read the level of any other one.
 
 use std::collections::BTreeMap;
 

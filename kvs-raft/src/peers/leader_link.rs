@@ -1,7 +1,6 @@
 //! `LeaderLink` opens forwarding connections to one leader, receives their responses, and finds out what became of the
 //! requests whose responses are lost.
 
-use std::future::pending;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,7 +16,6 @@ use super::network::Network;
 use super::read_link::ReadLink;
 use super::{Request, Response};
 use crate::base::keys::POSITION_KEY;
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::{sleep, timeout};
 use crate::requests::frontend::Frontend;
@@ -75,15 +73,12 @@ impl LeaderLink {
     /// Keeps a second connection open, for reads. Never ends.
     async fn keep_open(&self, reads: &ReadLink, in_flight: &Mutex<InFlight>) {
         loop {
-            match self.connect().await {
-                Ok(connection) if connection.level < ONE_SERVER_LEVEL => break,
-                Ok(connection) => drop(reads.run(connection, in_flight).await),
-                Err(_) => {}
+            if let Ok(connection) = self.connect().await {
+                drop(reads.run(connection, in_flight).await);
             }
             reads.close();
             sleep(LEADER_CHECK).await;
         }
-        pending().await
     }
 
     async fn connect(&self) -> io::Result<Connection> {

@@ -9,13 +9,14 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
 
-use kvs_protocol::status::Unreachable;
+use kvs_protocol::status::{Cause, Unreachable};
 use openraft::Instant as _;
 
 use super::hello::Hello;
 use super::local_member::LocalMember;
 use super::probe::Contact;
 use super::route::{Lease, Route};
+use crate::base::level::LEVEL;
 use crate::base::lock::Lock as _;
 use crate::storage::types::EntryId;
 
@@ -65,6 +66,39 @@ impl Network {
         requests.filter_map(|hello| ready(hello.ok()))
     }
 
+    /// Asks the other configured members for their levels, before this member opens its data.
+    ///
+    /// # Errors
+    /// A message for the user, if a member is too old. That member does not count if a majority runs this release,
+    /// because it must not keep the others from restarting.
+    pub(crate) async fn check_levels(&self) -> Result<(), String> {
+        let others = self.own.members.iter().filter(|address| **address != self.own.address);
+        let mut probes: FuturesUnordered<_> = others.map(async |address| self.route(address).probe().await).collect();
+        let mut upgraded = 1;
+        let mut refusal = None;
+        while let Some(probed) = probes.next().await {
+            match probed {
+                Ok(contact) if contact.hello.level() >= LEVEL => upgraded += 1,
+                Err(failure) if failure.cause == Cause::TooOld => refusal = Some(failure.message),
+                _ => {}
+            }
+            if upgraded > self.own.members.len() / 2 {
+                return Ok(());
+            }
+        }
+        refusal.map_or(Ok(()), Err)
+    }
+
+    /// Whether the probes show that the member `node` is not too old. The requests of 0.9.0 name no level, like those of
+    /// older releases.
+    pub(crate) fn is_new_enough(&self, node: u64) -> bool {
+        let routes = self.routes.locked();
+        let has_passed = routes.values().filter_map(|route| route.last_contact()).any(|it| it.hello.node == node);
+        // A member that joins does not probe a leader that is about to leave the group.
+        let is_unlisted = || routes.values().all(|route| route.last_contact().is_some());
+        has_passed || is_unlisted()
+    }
+
     /// The last probe of an address, if it succeeded.
     pub(crate) fn contact(&self, address: &str) -> Option<Arc<Contact>> {
         self.routes.locked().get(address)?.report()?.ok()
@@ -80,16 +114,10 @@ impl Network {
         self.routes.locked().get(address)?.last_contact().map(|contact| contact.hello.level())
     }
 
-    /// Whether another member has reported a lower level last, even if it does not respond now.
-    pub(crate) fn has_level_below(&self, level: u32) -> bool {
-        self.routes.locked().values().filter_map(|route| route.last_contact()).any(|it| it.hello.level() < level)
-    }
-
-    /// The address and the id of each other member that has at least this level, and is not silent.
-    pub(crate) fn responding(&self, level: u32) -> Vec<(String, u64)> {
+    /// The address and the id of each other member that is not silent.
+    pub(crate) fn responding(&self) -> Vec<(String, u64)> {
         let mut contacts = self.contacts();
-        contacts
-            .retain(|_, contact| contact.hello.level() >= level && contact.at.elapsed() < self.own.timing.silence());
+        contacts.retain(|_, contact| contact.at.elapsed() < self.own.timing.silence());
         contacts.into_iter().map(|(address, contact)| (address, contact.hello.node)).collect()
     }
 

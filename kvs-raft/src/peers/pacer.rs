@@ -35,18 +35,18 @@ const MAX_ENTRIES: u64 = MAX_LAG_ENTRIES / 4;
 
 type Append = AppendEntriesRequest<Types>;
 
-/// The appends for the follower `node`. It counts as having listeners until `reports_from`; with `None`, always.
+/// The appends for the follower `node`. It counts as having listeners until `reports_from`.
 pub(super) fn pace(
     requests: impl Stream<Item = Append> + Send + Unpin,
     followers: &Followers,
     node: u64,
-    reports_from: Option<Instant>,
+    reports_from: Instant,
 ) -> impl Stream<Item = Append> + Send + Unpin {
     let state = (requests.fuse(), Pacer::default());
     Box::pin(stream::unfold(state, move |(mut requests, mut pacer)| async move {
         loop {
             let (follower, now) = (followers.get(node), Instant::now());
-            let has_listeners = reports_from.is_none() || reports_from.max(follower.hurries_until) > Some(now);
+            let has_listeners = reports_from > now || follower.hurries_until > Some(now);
             let delay = pacer.due(has_listeners, follower.is_spare).map(|due| due.max(now) - now);
             if delay == Some(Duration::ZERO) {
                 return Some((pacer.take(!has_listeners)?, (requests, pacer)));
@@ -149,10 +149,10 @@ mod tests {
     use crate::storage::proposal::{Batch, Proposal};
     use crate::storage::types::{Membership, Vote};
 
-    /// The followers: one that has been faster than the other, and one of an older version.
+    /// The followers: one that has been faster than the other, and one that has not reported its listeners yet.
     const NEEDED: u64 = 1;
     const SPARE: u64 = 2;
-    const OLD: u64 = 3;
+    const NEW: u64 = 3;
 
     /// Paces a timeline with one character for each millisecond: `E` for an entry, `U` for an urgent one, `M` for many,
     /// `n` for a notice, and `L` for a new listener. The result has the number of entries of each append, or `M`.
@@ -160,7 +160,7 @@ mod tests {
         simulate(0, async {
             let (followers, id) = (&Followers::default(), |index| LogId::new_term_index(1, index));
             let members = Membership::new_with_defaults(vec![BTreeSet::from([0, NEEDED, SPARE])], []);
-            [NEEDED, SPARE, OLD].into_iter().for_each(|node| followers.acknowledge(node, Some(id(0)), 0, &members));
+            [NEEDED, SPARE, NEW].into_iter().for_each(|node| followers.acknowledge(node, Some(id(0)), 0, &members));
             let ((sender, requests), began) = (futures::channel::mpsc::unbounded(), Instant::now());
             let produce = async move {
                 let (mut last, mut leader_commit) = (0, None);
@@ -182,16 +182,17 @@ mod tests {
                 let now = usize::try_from(began.elapsed().as_millis()).unwrap();
                 format!("{sent:.<now$}{}", "n123456789".chars().nth(request.entries.len()).unwrap_or('M'))
             };
-            let sent = pace(requests, followers, node, (node != OLD).then_some(began));
+            let sent =
+                pace(requests, followers, node, if node == NEW { began + Duration::from_secs(1) } else { began });
             join(produce, sent.fold(String::new(), note)).await.1
         })
     }
 
     #[test]
-    fn an_older_member_counts_as_listening_and_misses_notices_only_in_a_burst() {
-        assert_eq!(paced(OLD, "En...En...En..."), "1n...1n...1n");
-        assert_eq!(paced(OLD, "EnEnEnEn.....En..."), "1n1.1.1..n...1n");
-        assert_eq!(paced(OLD, "EnEn"), "1n1.n", "the stream ends while a notice waits");
+    fn a_new_follower_counts_as_listening_and_misses_notices_only_in_a_burst() {
+        assert_eq!(paced(NEW, "En...En...En..."), "1n...1n...1n");
+        assert_eq!(paced(NEW, "EnEnEnEn.....En..."), "1n1.1.1..n...1n");
+        assert_eq!(paced(NEW, "EnEn"), "1n1.n", "the stream ends while a notice waits");
     }
 
     #[test]

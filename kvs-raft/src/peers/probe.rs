@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use kvs_protocol::status::Unreachable;
+use kvs_protocol::status::{Cause, Unreachable};
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchSender as _;
 use openraft::type_config::alias::WatchSenderOf;
@@ -21,7 +21,6 @@ use super::connection::Connection;
 use super::dial::{Dialer, unreachable};
 use super::hello::Hello;
 use super::local_member::LocalMember;
-use crate::base::level::ONE_SERVER_LEVEL;
 use crate::base::platform::Endpoint;
 use crate::base::tasks::{Instant, sleep, timeout};
 use crate::base::ticker::IDLE_INTERVAL;
@@ -81,12 +80,24 @@ impl Probe {
             if self.reports.borrow_watched().as_ref().is_some_and(Result::is_ok) {
                 backoff = FIRST_BACKOFF;
             }
+            if failure.cause == Cause::TooOld {
+                self.record_too_old(&failure);
+            }
             let _ = self.reports.send(Some(Err(failure)));
             self.own.ticker.record_activity();
             let _ = timeout(backoff.saturating_sub(began.elapsed()), self.hurry.notified()).await;
             // Even in a hurry, wait a little, so that no caller can cause a flood of attempts.
             sleep(FIRST_BACKOFF.saturating_sub(began.elapsed())).await;
             backoff = MAX_BACKOFF.min(2 * backoff);
+        }
+    }
+
+    /// Forgets the last contact, which was before a downgrade, and logs the refusal once.
+    fn record_too_old(&self, failure: &Unreachable) {
+        self.last_contact.store(None);
+        let is_logged = matches!(&*self.reports.borrow_watched(), Some(Err(last)) if last.cause == Cause::TooOld);
+        if !is_logged {
+            tracing::warn!(error = failure.message, "this member refuses another one");
         }
     }
 
@@ -108,7 +119,7 @@ impl Probe {
             let before = self.reports.borrow_watched().clone().and_then(Result::ok);
             let has_changed =
                 before.as_ref().and_then(|it| it.hello.subscriptions.as_ref()) != hello.subscriptions.as_ref();
-            let idle_interval = self.idle_interval(&hello);
+            let idle_interval = if own.lead().is_some() { IDLE_LEADER_INTERVAL } else { IDLE_INTERVAL };
             let contact = Arc::new(Contact { hello, asked_at, at, round_trip, clock_offset_ms, endpoint, generation });
             self.last_contact.store(Some(Arc::clone(&contact)));
             let _ = self.reports.send(Some(Ok(contact)));
@@ -126,18 +137,6 @@ impl Probe {
                     _ = own.ticker.tick_or_idle(INTERVAL, idle_interval) => {}
                 }
             }
-        }
-    }
-
-    /// The time between two probes of a member that has sent `hello`, while this member is idle.
-    fn idle_interval(&self, hello: &Hello) -> Duration {
-        if hello.level() < ONE_SERVER_LEVEL {
-            // Such a member reports its subscribers only in its `Hello`.
-            INTERVAL
-        } else if self.own.lead().is_some() {
-            IDLE_LEADER_INTERVAL
-        } else {
-            IDLE_INTERVAL
         }
     }
 

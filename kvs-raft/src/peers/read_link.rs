@@ -40,8 +40,6 @@ pub(super) struct ReadLink {
 /// The reads of one connection.
 #[derive(Default)]
 struct SentReads {
-    /// The level of the leader.
-    level: u32,
     /// The reads that have not completed, by their number.
     pending: BTreeMap<u64, SentRead>,
     next_number: u64,
@@ -88,7 +86,7 @@ impl ReadLink {
         if clients.is_empty() {
             return;
         }
-        let line = encode(&clients, follower, term, sent.level);
+        let line = encode(&clients, follower, term);
         for (position, read) in clients.into_iter().flat_map(|client| client.into_singles().enumerate()) {
             let batch = self.queue.mark_sent(read, line.len());
             sent.pending.insert(sent.next_number, SentRead { batch, follows_previous: position > 0, result: None });
@@ -100,7 +98,7 @@ impl ReadLink {
 
     /// Sends and receives until the connection fails. Call [`close`](Self::close) afterwards.
     pub(super) async fn run(&self, connection: Connection, writes: &Mutex<InFlight>) -> io::Result<Infallible> {
-        *self.sent.locked() = Some(SentReads { level: connection.level, ..SentReads::default() });
+        *self.sent.locked() = Some(SentReads::default());
         tokio::select! {
             biased;
             failed = self.write_all(connection.writer) => failed,
@@ -167,7 +165,7 @@ impl ReadLink {
     }
 }
 
-fn encode(clients: &[PendingBatch], follower: u64, term: u64, level: u32) -> Vec<u8> {
+fn encode(clients: &[PendingBatch], follower: u64, term: u64) -> Vec<u8> {
     let mut line = Vec::new();
     let mut attachments = Attachments::default();
     write!(line, r#"{{"read":{{"follower":{follower},"term":{term},"clients":["#).expect("a vector accepts all bytes");
@@ -177,7 +175,7 @@ fn encode(clients: &[PendingBatch], follower: u64, term: u64, level: u32) -> Vec
             if position > 0 {
                 line.push(b',');
             }
-            work::encode(read, level, &mut attachments, &mut line);
+            work::encode(read, &mut attachments, &mut line);
         }
         line.push(b']');
     }

@@ -14,6 +14,9 @@ pub(crate) struct Envelope {
     /// See [`Record::store`]; 0 if the sender has no record yet.
     pub(crate) store: u64,
     pub(crate) shard: u32,
+    /// The level of the sender; `None` up to 0.9.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) level: Option<u32>,
     pub(crate) request: Ask,
 }
 
@@ -71,4 +74,7 @@ pub(crate) struct Report {
     /// Whether a group without a record takes the slots that the map gives it, because a user has given up their keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_forfeited: bool,
+    /// The level of the leader; `None` up to 0.9.0. A link begins with a report, so a later release can refuse this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) level: Option<u32>,
 }

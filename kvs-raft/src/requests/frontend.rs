@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Draft, Error, GroupFacts, Held, KvStore, Operation, Outcome, Result, Work, Writing};
+use kvs_engine::{Completion, Draft, Error, Held, KvStore, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::keys::{self, POSITION_KEY, RESERVED_PREFIX};
@@ -103,7 +103,7 @@ impl Frontend {
         let view = View {
             fence: &conditions.fence,
             cache: (&store, Writing::Nothing),
-            group: GroupFacts { allows_paging: &|| false, may_have_watchers: &|| true },
+            may_have_watchers: &|| true,
             feed: &self.store.feed,
             read,
             list,

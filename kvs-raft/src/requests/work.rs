@@ -8,15 +8,14 @@ use std::sync::Arc;
 use kvs_engine::deadline::check_unlimited;
 use kvs_engine::feed::Feed;
 use kvs_engine::{
-    Admission, Attempt, Counting, Draft, Error, GroupFacts, Held, Hold, KeyPage, KnownSource, KvStore, Limits, Listed,
-    Paged, Program, Result, Round, Work, Writing,
+    Admission, Attempt, Counting, Draft, Error, Held, Hold, KeyPage, KnownSource, KvStore, Limits, Listed, Paged,
+    Program, Result, Round, Work, Writing,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::{ATTACHMENT_LEVEL, CLIENT_LEVEL, HOLD_LEVEL, ONE_SERVER_LEVEL, STAMP_LEVEL};
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
@@ -58,7 +57,8 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
     /// The store whose cache the round uses, and how it writes pages.
     pub(crate) cache: (&'f KvStore, Writing),
-    pub(crate) group: GroupFacts<'f>,
+    /// Whether a member may keep the values of changes for a `watch`.
+    pub(crate) may_have_watchers: &'f dyn Fn() -> bool,
     pub(crate) feed: &'f Feed,
     pub(crate) read: R,
     pub(crate) list: L,
@@ -85,7 +85,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         let Self {
             fence,
             cache: (store, writing),
-            group,
+            may_have_watchers,
             feed,
             mut read,
             list,
@@ -139,7 +139,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
                 let mut draft = Draft::new(&mut source, limits, now);
                 store.share_cache(&mut draft, writing);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
-                draft.prepare_for_entry(group);
+                draft.prepare_for_entry(may_have_watchers);
                 Round::run(draft, works, admit, is_late)
             })
         });
@@ -148,20 +148,17 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
     }
 }
 
-/// Appends the JSON in which a member forwards the work to a leader of `level`.
-pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
+/// Appends the JSON in which a member forwards the work to its leader.
+pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
     let written = match work {
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
-            let client = program.client().filter(|_| level >= CLIENT_LEVEL);
-            let attempt = program.attempt().filter(|_| level >= ONE_SERVER_LEVEL);
-            let stamps = program.stamps().filter(|_| level >= STAMP_LEVEL).map(<[u64]>::to_vec);
-            let hold = program.hold().filter(|_| level >= HOLD_LEVEL).cloned();
+            let client = program.client();
+            let attempt = program.attempt();
+            let stamps = program.stamps().map(<[u64]>::to_vec);
+            let hold = program.hold().cloned();
             let mut attached = Vec::new();
-            let program = &match level {
-                ..ATTACHMENT_LEVEL => program.to_json(),
-                _ => program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text))),
-            };
+            let program = &program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text)));
             serde_json::to_writer(to, &Tagged { program, client, attached, attempt, stamps, hold })
         }
     };
@@ -169,9 +166,9 @@ pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut V
 }
 
 /// Like [`encode`], for a read that gets no receipt.
-pub(crate) fn encode_without_receipt(read: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
+pub(crate) fn encode_without_receipt(read: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
     to.extend_from_slice(WITHOUT_RECEIPT.as_bytes());
-    encode(read, level, sent, to);
+    encode(read, sent, to);
     to.push(b'}');
 }
 

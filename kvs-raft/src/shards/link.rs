@@ -10,6 +10,7 @@ use openraft::Instant as _;
 
 use super::leader::{Failure, Leader, Result};
 use super::requests;
+use crate::base::level::LEVEL;
 use crate::base::platform;
 use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::allowance;
@@ -100,7 +101,7 @@ impl Link {
 
     fn envelope(&self, request: Ask) -> Envelope {
         let store = self.leader.ownership().applied().map_or(0, |applied| applied.record.store);
-        Envelope { store, shard: self.number, request }
+        Envelope { store, shard: self.number, level: Some(LEVEL), request }
     }
 
     /// The error has the first member's cause, so that it stays the same from one attempt to the next.

@@ -8,10 +8,9 @@ use kvs_engine::database::{DATABASES, stored_key};
 use kvs_protocol::queues::HOLD_INDEX;
 use kvs_protocol::shards::{Map, Move, Slots};
 use openraft::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver as _;
 
 use super::leader::{Failure, Leader, Result};
-use crate::base::level::{JOURNAL_LEVEL, PAGED_STRING_LEVEL, SHARD_LEVEL};
+use crate::base::level::{self, LEVEL};
 use crate::base::platform::{self, random};
 use crate::base::tasks::Instant;
 use crate::node::Node;
@@ -34,7 +33,12 @@ pub(crate) async fn serve(node: Arc<Node>, envelope: Envelope) -> std::result::R
     }
 }
 
-async fn answer(node: &Arc<Node>, Envelope { store, shard, request }: Envelope) -> Result<Answer> {
+async fn answer(node: &Arc<Node>, Envelope { store, shard, level, request }: Envelope) -> Result<Answer> {
+    // A shard of 0.9.0 names no level.
+    if let Some(Err(cause)) = level.map(level::check) {
+        return Err(Failure::Interrupted(format!("the sender {cause}")));
+    }
+
     let leader = Leader::of(node).ok_or_else(Failure::not_leader)?;
     let (number, applied) = (leader.ownership().number, leader.ownership().applied());
     let interrupted = |cause| Err(Failure::Interrupted(cause));
@@ -73,20 +77,13 @@ async fn report(leader: &Leader) -> Result<Report> {
             ..Report::default()
         },
     };
-    leader.confirm().await.map(|()| report)
+    leader.confirm().await.map(|()| Report { level: Some(LEVEL), ..report })
 }
 
 /// Why this group can't get a record.
 fn obstacle(leader: &Leader) -> Option<&'static str> {
-    let (node, metrics) = (&leader.node, leader.node.raft.metrics().borrow_watched().clone());
-    match Node::lowest_level(&metrics, |address| node.network.last_level(address)) {
-        None => Some("a member does not respond; start it, or remove it from replication.members"),
-        Some(level) if level < SHARD_LEVEL => Some("a member runs a version without shards; upgrade all members"),
-        _ if leader.ownership().number > 0 && node.frontend.store.has_keys() => {
-            Some("it already has keys; a new shard must be empty")
-        }
-        _ => None,
-    }
+    let has_foreign_keys = leader.ownership().number > 0 && leader.node.frontend.store.has_keys();
+    has_foreign_keys.then_some("it already has keys; a new shard must be empty")
 }
 
 async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool) -> Result<()> {
@@ -162,18 +159,6 @@ async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
 
 async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {
     let keys = platform::compute(move || keys.batch()).await.map_err(|error| Failure::Rejected(error.to_string()))?;
-    if let Some(level @ JOURNAL_LEVEL..) = keys.level()
-        && leader.node.group_level(level) < Some(level)
-    {
-        let feature = match level {
-            JOURNAL_LEVEL => "journals",
-            PAGED_STRING_LEVEL => "paged strings",
-            _ => "fields that expire",
-        };
-        return Err(Failure::Rejected(format!(
-            "a member runs a version without {feature}, or does not respond; upgrade and start all members"
-        )));
-    }
     let decide = |record: Option<Record>, entry: &mut Vec<_>| {
         let mut record = record.ok_or_else(Failure::not_leader)?;
         match &mut record.step {

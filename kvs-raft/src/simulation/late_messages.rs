@@ -8,6 +8,7 @@ use serde_json::value::to_raw_value;
 
 use super::scenarios::{ms, with_group};
 use super::servers::address;
+use crate::base::level::LEVEL;
 use crate::base::platform::{self, Conditions};
 use crate::base::tasks::{Instant, sleep};
 use crate::peers::{Request, Response, VERSION};
@@ -54,9 +55,15 @@ fn a_write_on_a_replaced_connection_does_not_overwrite_a_later_one() {
     with_group(3, 2, async |servers, leader| {
         let (follower, id_of) = ((leader + 1) % 3, |machine| *servers.node(machine).unwrap().raft.node_id());
         let mut old = servers.node(follower).unwrap().network.take(&address(leader), id_of(leader)).await.unwrap();
-        old.call(&Request::Hello { version: VERSION, lead: None, forwarder: Some(id_of(follower)), receipts: None })
-            .await
-            .unwrap();
+        old.call(&Request::Hello {
+            version: VERSION,
+            level: Some(LEVEL),
+            lead: None,
+            forwarder: Some(id_of(follower)),
+            receipts: None,
+        })
+        .await
+        .unwrap();
         let forward = |value| Request::Submit(vec![to_raw_value(&set("key", value)).unwrap()]);
         assert!(matches!(old.call(&forward("first")).await, Ok(Response::Submit(_))));
 

@@ -10,7 +10,6 @@ use kvs_engine::{Error, Operation, Outcome, Result};
 use super::bank::Script;
 use super::scenarios::{isolate, ms, term, with_group};
 use super::servers::Servers;
-use crate::base::level::Feature;
 use crate::base::platform::{self, Conditions};
 use crate::base::tasks::sleep;
 
@@ -127,10 +126,10 @@ fn a_read_only_program_needs_an_entry_only_for_a_busy_or_expired_key() {
 }
 
 #[test]
-fn only_the_first_write_outside_of_database_0_needs_the_level_of_every_member() {
+fn the_first_write_outside_of_database_0_needs_only_a_majority() {
     with_group(3, 1, async |servers, leader| {
-        let (key, other) = (stored_key(7, b"key").into_owned(), (leader + 1) % 3);
-        let set = Operation::Set { key: key.clone(), value: b"value".into() };
+        let other = (leader + 1) % 3;
+        let set = Operation::Set { key: stored_key(7, b"key").into_owned(), value: b"value".into() };
         // After their restart, the two running members have never heard from the third.
         for machine in 0..3 {
             servers.kill(machine).await;
@@ -139,20 +138,10 @@ fn only_the_first_write_outside_of_database_0_needs_the_level_of_every_member() 
         servers.start(other).await;
         servers.wait_until("a member leads", || servers.leader().is_some()).await;
         sleep(ms(1_500)).await;
-        assert_eq!(servers.execute(other, set.clone()).await, Some(Err(Feature::Databases.silent_member())));
-        assert_eq!(servers.run(other, write("key")).await, number(1));
+        assert_eq!(servers.execute(other, set).await, Some(Ok(Outcome::Done)));
 
         servers.wait_until_stable().await;
-        sleep(ms(1_500)).await;
-        assert_eq!(servers.execute(other, set.clone()).await, Some(Ok(Outcome::Done)));
         servers.compare_stores().await;
-        assert_eq!(servers.execute(other, Operation::Remove { key }).await, Some(Ok(Outcome::Done)));
-        // The next leader has the permission too, even after a restart.
-        servers.kill(other).await;
-        servers.kill(leader).await;
-        servers.start(other).await;
-        servers.wait_until("another member leads", || servers.leader().is_some()).await;
-        assert_eq!(servers.execute(other, set).await, Some(Ok(Outcome::Done)));
     });
 }
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use kvs_engine::database::is_internal;
+use kvs_engine::database::{is_internal, split};
 use kvs_engine::head::{FieldTimes, has_groups, has_journal, paged_length};
 use kvs_engine::{Action, Change, Expected, Expiry, Held, Kind, Operation, Step, text};
 use serde::de::value::{BorrowedStrDeserializer, MapAccessDeserializer};
@@ -13,7 +13,9 @@ use serde::de::{DeserializeSeed, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::keys::POSITION_KEY;
-use crate::base::level::{Feature, JOURNAL_LEVEL, PAGED_STRING_LEVEL};
+use crate::base::level::{
+    COLLECTION_LEVEL, CONSUMER_GROUP_LEVEL, DATABASE_LEVEL, FIELD_TIME_LEVEL, JOURNAL_LEVEL, PAGED_STRING_LEVEL,
+};
 use crate::storage::json::{Reader, Writer};
 
 /// The buffer space for the JSON of an element, besides its key and value.
@@ -26,7 +28,7 @@ pub(crate) enum Element {
     Effect(Effect),
 }
 
-/// An element that is not an [`Operation`]. It stops a member that lacks its [`Feature`].
+/// An element that is not an [`Operation`]. It stops a member that lacks its [level](Element::level).
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Effect {
@@ -128,7 +130,7 @@ impl Element {
         let Some(Held { value, expires_at, kind, .. }) = held else {
             return Self::Operation(Operation::Remove { key });
         };
-        if Feature::of(&key, kind).is_some() {
+        if kind != Kind::String || is_internal(&key) || split(&key).0 != 0 {
             let field_times = FieldTimes::of(kind, &value).is_some();
             let paged_string = paged_length(kind, &value).is_some();
             let kind = Some(kind).filter(|kind| *kind != Kind::String);
@@ -201,15 +203,15 @@ impl Element {
             return Some(PAGED_STRING_LEVEL);
         }
         if *field_times {
-            return Some(Feature::FieldTimes.level());
+            return Some(FIELD_TIME_LEVEL);
         }
         if journal.is_some() {
             return Some(JOURNAL_LEVEL);
         }
         if *kind == Some(Kind::Stream) && has_groups(value) {
-            return Some(Feature::Groups.level());
+            return Some(CONSUMER_GROUP_LEVEL);
         }
-        Feature::of(key, kind.unwrap_or_default()).map(Feature::level)
+        Some(if kind.is_some() || is_internal(key) { COLLECTION_LEVEL } else { DATABASE_LEVEL })
     }
 
     pub(crate) fn into_step(self) -> Step {

@@ -57,7 +57,7 @@ impl GroupLog {
         result.unwrap_or_else(Reply::Refused)
     }
 
-    /// Marks the place in the log after which a flush removes its first key. A full disk or a leader of an older version
+    /// Marks the place in the log after which a flush removes its first key. A full disk
     /// must not prevent the flush, so it then has no mark. Returns whether it has one.
     pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<bool> {
         self.note_if_possible(FLUSH_NOTE, &flush)

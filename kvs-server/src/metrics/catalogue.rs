@@ -293,7 +293,7 @@ catalogue! {
         "Jobs that clients of this server have popped with a hold. Every member has this metric.",
         "Are the jobs of each queue protected?");
     QUEUE_UNHELD = counter("kvs_queue_unheld_jobs_total", Count, &[],
-        "Jobs that clients of this server have popped without their hold: it did not fit, its key has another type, or the leader is too old.",
+        "Jobs that clients of this server have popped without their hold: it did not fit, or its key has another type.",
         "Could a fault have lost jobs?");
 
     ARCHIVE_TIMESTAMP = gauge("kvs_archive_timestamp_seconds", Timestamp, &[],

@@ -84,7 +84,7 @@ impl HoldMetrics {
         if let Some(jobs) = self.unheld_warnings.count() {
             tracing::warn!(
                 jobs,
-                "jobs were popped without a hold, so a fault can lose them: the volume is full, the leader is too old, \
+                "jobs were popped without a hold, so a fault can lose them: the volume is full, \
                  or {{KEY}}:held or kvs:redeliver is not a hash"
             );
         }

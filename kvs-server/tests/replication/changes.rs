@@ -162,8 +162,7 @@ fn no_request_fails_during_an_upgrade_from_the_previous_version_and_back() {
     assert_sum(&members, &restarts);
 }
 
-/// Publishes through each member, and checks that a subscriber on each member gets each message once. An old member may
-/// be missing in the counts, so they are not checked.
+/// Publishes through each member, and checks that a subscriber on each member gets each message once.
 fn assert_messages_arrive(members: &Members, channel: &str) {
     let mut subscribers: Vec<_> = members.addrs.iter().map(|addr| resp::Client::connect(*addr)).collect();
     for subscriber in &mut subscribers {
@@ -203,7 +202,6 @@ fn assert_watch_sees_later_writes(members: &Members) {
     }
 }
 
-/// The suite skips this test for 0.2.0, which has no messages.
 #[test]
 #[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn messages_arrive_and_watch_holds_during_an_upgrade() {

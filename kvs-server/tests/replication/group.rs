@@ -103,9 +103,8 @@ impl Members {
             take_permit();
         }
 
-        // Faults of a network test the timers. In the tests of upgrades, release 0.2.0 has no setting for them.
-        let is_upgrade = std::env::var_os("KVS_SERVER_PREVIOUS").is_some();
-        let timers = if network.is_some() || is_upgrade { Timers::Production } else { Timers::Patient };
+        // Faults of a network test the timers.
+        let timers = if network.is_some() { Timers::Production } else { Timers::Patient };
 
         let loopback = own_address();
         let address = |number: usize, first_port: u16| {
@@ -272,7 +271,7 @@ impl Members {
         });
     }
 
-    /// Waits until each member has a response from all others. Only then does it use the messages of its own version.
+    /// Waits until each member has a response from all others.
     pub(crate) fn wait_until_connected(&self) {
         self.wait_until_whole();
         let others = self.running().count() - 1;

@@ -6,4 +6,5 @@ mod failures;
 mod group;
 mod losses;
 mod members;
+mod old_members;
 mod reads;

@@ -86,10 +86,7 @@ impl Draft<'_> {
     }
 
     fn may_page(&self, value: &[u8]) -> bool {
-        value.len() > PART_BYTES
-            && self.trees.writing == Writing::Patches
-            && !value.starts_with(COUNTER_MAGIC)
-            && self.group.is_none_or(|group| (group.allows_paging)())
+        value.len() > PART_BYTES && self.trees.writing == Writing::Patches && !value.starts_with(COUNTER_MAGIC)
     }
 }
 

@@ -37,7 +37,7 @@ pub enum Direction {
 pub enum Boundary {
     /// After the log entry with this index, which this member has applied.
     After(u64),
-    /// At once, because there is no leader that counts subscribers: the server is alone, or its leader is older.
+    /// At once, because the server has no group.
     Now,
     /// No leader has responded in time.
     Unknown,
@@ -75,12 +75,6 @@ pub trait Group: Send + Sync {
 
     /// The longest measured round trip to another member.
     fn round_trip(&self) -> Duration;
-
-    /// Whether some member runs version 0.6 or older, which runs neither `WATCH` nor `PUBSUB` for other members.
-    fn has_older_member(&self) -> bool;
-
-    /// Like [`has_older_member`](Self::has_older_member), for the leader. Without a leader, any member may become it.
-    fn has_older_leader(&self) -> bool;
 
     /// Reports a change to the leader.
     fn change_subscriptions(&self, change: SubscriptionChange);

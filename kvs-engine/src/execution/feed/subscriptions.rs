@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What a member reports in each probe. Members up to version 0.6 also count their subscribers in it.
+/// What a member reports in each probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Subscriptions {
-    /// The subscribers of each channel.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub channels: BTreeMap<String, usize>,
-    /// The subscribers of each pattern.
+    /// Has the prefix of keyspace notifications while a client listens to them. The number is always 0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub patterns: BTreeMap<String, usize>,
     /// The classes of keyspace notifications that a client has chosen, after the version of that choice. The members
@@ -25,6 +22,6 @@ impl Subscriptions {
     /// Whether the server has nothing to report.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.channels.is_empty() && self.patterns.is_empty() && self.notifications.is_none()
+        self.patterns.is_empty() && self.notifications.is_none()
     }
 }

@@ -7,13 +7,13 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use crate::execution::draft::{Content, ContentChange, Draft, GroupFacts};
+use crate::execution::draft::{Content, ContentChange, Draft};
 use crate::execution::feed::HISTORY_BYTES;
 
 /// The paged strings that a round has changed.
 pub(super) struct PagedStrings<'a> {
-    /// `None` on a single server.
-    group: Option<GroupFacts<'a>>,
+    /// Computes `may_have_watchers`; `None` on a single server.
+    ask_group: Option<&'a dyn Fn() -> bool>,
     may_have_watchers: OnceCell<bool>,
     /// In a group, the last head of each key.
     heads: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -21,13 +21,13 @@ pub(super) struct PagedStrings<'a> {
 
 impl<'a> PagedStrings<'a> {
     pub(super) fn of(draft: &Draft<'a>) -> Self {
-        Self { group: draft.group, may_have_watchers: OnceCell::new(), heads: BTreeMap::new() }
+        Self { ask_group: draft.group_may_have_watchers, may_have_watchers: OnceCell::new(), heads: BTreeMap::new() }
     }
 
     /// Whether the next event of one of these strings may replace its last one.
     pub(super) fn may_merge(&self) -> bool {
-        let Some(group) = self.group.filter(|_| !self.heads.is_empty()) else { return false };
-        !self.may_have_watchers.get_or_init(group.may_have_watchers)
+        let Some(ask_group) = self.ask_group.filter(|_| !self.heads.is_empty()) else { return false };
+        !self.may_have_watchers.get_or_init(ask_group)
     }
 
     /// Whether one of these strings gets more than another expiry. With `merges`, only the end of its pages counts.
@@ -41,7 +41,7 @@ impl<'a> PagedStrings<'a> {
 
     /// Takes the changes of a request. A single server joins their values, if its watchers need them.
     pub(super) fn add(&mut self, draft: &mut Draft<'_>, changes: &mut [ContentChange]) {
-        if self.group.is_some() {
+        if self.ask_group.is_some() {
             self.record_heads(changes);
         } else if draft.joins_events {
             join_strings(draft, changes);

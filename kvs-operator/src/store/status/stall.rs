@@ -122,7 +122,7 @@ impl Stall<'_> {
                     "members get no response from each other",
                     "check the nodes and the network policies: kubectl get nodes,networkpolicies".to_owned(),
                 ),
-                Cause::Refused | Cause::Other => ("members can't reach each other", logs),
+                Cause::TooOld | Cause::Refused | Cause::Other => ("members can't reach each other", logs),
             };
             return Some(self.with_members(reasons::MEMBER_UNREACHABLE, summary.to_owned(), &advice));
         }
