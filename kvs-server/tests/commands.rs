@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use kvs_engine::{KvStore, KvsEngine as _, Mutation};
+use kvs_testing::EngineCalls as _;
 use serde_json::Value;
 use support::{Process, Wire, assert_names, command, output};
 use tempfile::{TempDir, tempdir};

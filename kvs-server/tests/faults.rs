@@ -10,10 +10,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{
-    Backend, Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Result, Scan,
-    Stats,
-};
+use kvs_engine::{Backend, Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Scan};
 use kvs_protocol::ErrorCode;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::PoolStrategy;

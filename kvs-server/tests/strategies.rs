@@ -6,7 +6,7 @@ use crate::support;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use kvs_engine::{Backend, KvStore, KvsEngine, MemoryEngine};
+use kvs_engine::{Backend, KvStore, MemoryEngine};
 use kvs_protocol::names::PoolStrategy;
 use kvs_testing::sized;
 use support::{Embedded, Wire, code_of};

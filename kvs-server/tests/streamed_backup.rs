@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use kvs_engine::{KvStore, KvsEngine as _, Options, SyncPolicy};
 use kvs_protocol::names::PoolStrategy;
 use kvs_protocol::{Answer, BackupEnd, BackupPart, ErrorCode, Response};
+use kvs_testing::EngineCalls as _;
 use rustix::process::Signal;
 use support::{Embedded, Process, Wire, code_of, command, output, until};
 use tempfile::tempdir;

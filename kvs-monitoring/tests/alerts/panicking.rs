@@ -27,7 +27,7 @@ pub fn server(name: &'static str) -> Server {
         kvs_server::Server::bind(Settings::from_config(config).unwrap(), EngineName::Kvs, Path::new("none")).unwrap();
     let (addr, admin_addr, stop) = (server.addr(), server.admin_addr().unwrap(), Stop::default());
     let asked = stop.clone();
-    let engine = BeforeEach::new(|operation| {
+    let engine = BeforeEach::engine(|operation| {
         let is_meant = matches!(operation, Operation::Set { key, .. } if key == b"panic");
         assert!(!is_meant, "a deliberate panic");
     });

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
-use kvs_engine::{Backend, KvsEngine};
+use kvs_engine::Backend;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, ServerError, Settings, Stop};

@@ -236,7 +236,7 @@ fn verify_finds_broken_collections_and_leaked_pages_and_repair_drops_them() {
     assert!(!report.is_sound() && report.findings[0].reason.starts_with(r#"the list "broken" is broken: page "#));
 
     let (lost, repaired) = repair(&disk);
-    assert_eq!((lost, repaired.count()), (vec![missing("broken")], Ok(2)));
+    assert_eq!((lost, repaired.count(None)), (vec![missing("broken")], Ok(2)));
     assert_eq!(contents_of(&repaired, b"intact"), filled(Kind::List, MANY));
 }
 
@@ -251,7 +251,7 @@ fn repair_reports_a_damaged_page_under_the_key_of_its_collection() {
     disk.flip_bit("00000001.log", offset as u64 * 8);
 
     let (lost, repaired) = repair(&disk);
-    assert_eq!((lost, repaired.count()), (vec![missing("jobs"); 2], Ok(1)));
+    assert_eq!((lost, repaired.count(None)), (vec![missing("jobs"); 2], Ok(1)));
     let mut salvaged = Vec::new();
     let mut keep = |line: &[u8]| {
         salvaged.push(String::from_utf8_lossy(line).into_owned());

@@ -387,6 +387,6 @@ fn a_damaged_page_costs_only_its_key_and_verify_names_it() {
     );
 
     let (lost, repaired) = repair(&disk);
-    assert_eq!((lost, repaired.count()), (vec![missing("damaged"); 2], Ok(1)));
+    assert_eq!((lost, repaired.count(None)), (vec![missing("damaged"); 2], Ok(1)));
     assert!(repaired.get("intact").unwrap() == Some(text(10_000)));
 }

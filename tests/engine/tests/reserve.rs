@@ -1,6 +1,6 @@
 //! Tests how a store measures the use of the reserve of its volume.
 
-use kvs_engine::{KvStore, KvsEngine as _, Mutation, Options};
+use kvs_engine::{KvStore, Mutation, Options};
 use kvs_testing::EngineCalls as _;
 
 use crate::volume::Volume;

@@ -114,7 +114,7 @@ fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     let mut members = Members::start(3);
     members.wait_until_all_vote();
     (0..100).for_each(|number| retry(|| members.store(2).set(format!("{number}"), "value")));
-    retry(|| members.store(2).count());
+    retry(|| members.store(2).count(None));
     (0..3).for_each(|number| members.stop(number));
     let away = |number: usize| members.directory.path().join(format!("away {number}"));
     let away = [away(0), away(1)];
@@ -123,7 +123,7 @@ fn recover_founds_a_new_group_and_returning_former_members_do_not_serve() {
     members.is_founded = true;
     (0..3).for_each(|number| members.open(number));
     members.wait_until_all_vote();
-    assert_eq!(retry(|| members.store(0).count()), 100);
+    assert_eq!(retry(|| members.store(0).count(None)), 100);
 
     for (number, away) in away.iter().enumerate() {
         members.stop(number);

@@ -58,7 +58,7 @@ fn new_members_receive_the_data_from_before_replication() {
     members.stop(0);
     for number in 1..3 {
         assert_eq!(retry(|| members.store(number).get("old 999")), Some("x".repeat(1000).into_bytes()));
-        assert_eq!(retry(|| members.store(number).count()), 1001);
+        assert_eq!(retry(|| members.store(number).count(None)), 1001);
     }
 }
 
@@ -155,7 +155,7 @@ fn new_keys_do_not_expire_early_after_a_clock_jump_of_the_leader() {
     for restarts in [false, true] {
         for number in 0..3 {
             // `count` waits until the member has all entries.
-            retry(|| members.store(number).count());
+            retry(|| members.store(number).count(None));
             let key = format!("lock {number} {restarts}");
             let in_a_minute = members.clocks[number].now() + MINUTE_MS;
             retry(|| members.store(number).set_until(key.clone(), "held", in_a_minute));

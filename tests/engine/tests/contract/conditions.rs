@@ -193,7 +193,10 @@ pub(crate) fn conditional_operations_enforce_size_limits<F: Fixture>() {
         (engine.set_if("k", large, Condition::Missing).map(drop), "value"),
         (engine.take(long).map(drop), "key"),
     ] {
-        assert!(matches!(result, Err(Error::TooLarge { what, .. }) if what == limit), "{limit}: {result:?}");
+        assert!(
+            matches!(result, Err(Error::TooLarge { what, .. }) if what.to_string() == limit),
+            "{limit}: {result:?}"
+        );
     }
     engine.close().unwrap();
     for operation in [set_if("k", "v", Condition::Always), take("k"), set("k", "v"), remove("k")] {
