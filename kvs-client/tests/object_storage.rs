@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 
-use kvs_protocol::backup_record::to_hex;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use support::certificates::Certificates;
@@ -301,7 +300,7 @@ fn a_damaged_backup_is_not_restored() {
         assert_eq!(fs::read_dir(scene.path("new")).into_iter().flatten().count(), 0);
     };
     let checksums = fs::read_to_string(scene.s3.file("monday.sha256")).unwrap();
-    let checksum = |bytes: &[u8]| to_hex(digest(&SHA256, bytes).as_ref());
+    let checksum = |bytes: &[u8]| hex::encode(digest(&SHA256, bytes));
     for name in scene.s3.names("monday") {
         let file = scene.s3.file(&format!("monday/{name}"));
         let intact = fs::read(&file).unwrap();

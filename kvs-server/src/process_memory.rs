@@ -10,6 +10,8 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use procfs::process::Status;
+use procfs::{Current as _, FromRead as _, Meminfo, ProcessCGroup, ProcessCGroups};
 use serde_json::{Map, Value};
 
 /// A limit of this size or more stands for none. Without a limit, a cgroup of version 1 shows about 2^63.
@@ -59,8 +61,7 @@ pub(crate) fn refresh_limit() {
 }
 
 fn machine_bytes() -> usize {
-    let [machine] = read_bytes("/proc/meminfo", ["MemTotal:"]);
-    machine.unwrap_or(usize::MAX)
+    Meminfo::current().map_or(usize::MAX, |memory| to_size(memory.mem_total))
 }
 
 /// The lowest of the setting, the limit of the cgroup, and the memory of the machine.
@@ -80,7 +81,8 @@ pub(crate) fn assigned_bytes(setting: Option<u64>) -> usize {
 
 /// The memory without mapped files, which the kernel can drop at any time; the memory with them; and its peak.
 pub(crate) fn used_bytes() -> [Option<usize>; 3] {
-    read_bytes("/proc/self/status", ["RssAnon:", "VmRSS:", "VmHWM:"])
+    let Ok(status) = Status::from_file("/proc/self/status") else { return [None; 3] };
+    [status.rssanon, status.vmrss, status.vmhwm].map(|kib| kib.map(|kib| to_size(kib * 1024)))
 }
 
 /// The memory that the process can take before it reaches its [`limit`].
@@ -105,14 +107,14 @@ pub(crate) fn figures() -> Map<String, Value> {
 /// The lowest memory limit of this process's cgroup and its parents, in bytes; very high if there is none.
 #[must_use]
 pub fn memory_limit() -> usize {
-    lowest_limit(&read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup"))
+    let cgroups = ProcessCGroups::from_file("/proc/self/cgroup");
+    cgroups.map_or(usize::MAX, |cgroups| lowest_limit(&cgroups.0, Path::new("/sys/fs/cgroup")))
 }
 
 /// In a container, `mount` is the container's own cgroup, which is then found as the last parent.
-fn lowest_limit(cgroups: &str, mount: &Path) -> usize {
+fn lowest_limit(cgroups: &[ProcessCGroup], mount: &Path) -> usize {
     let nearest_first = |controller: &'static str, file: &'static str, label: &'static str| {
-        let path = cgroups.lines().find_map(|line| path_in(controller, line));
-        let groups = path.into_iter().flat_map(|path| Path::new(path).ancestors());
+        let groups = path_of(controller, cgroups).into_iter().flat_map(|path| Path::new(path).ancestors());
         groups.filter_map(move |group| read_number(&mount.join(controller).join(group).join(file), label))
     };
 
@@ -124,23 +126,14 @@ fn lowest_limit(cgroups: &str, mount: &Path) -> usize {
     [of_version_2, of_version_1, of_hidden_parent].into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
-/// The path in a line of `/proc/self/cgroup`, if the line is that of this controller.
-fn path_in<'a>(controller: &str, line: &'a str) -> Option<&'a str> {
-    let (_hierarchy, rest) = line.split_once(':')?;
-    rest.strip_prefix(controller)?.strip_prefix(":/")
+/// The path of a controller's cgroup below its mount. The cgroup of version 2 names no controller.
+fn path_of<'a>(controller: &str, cgroups: &'a [ProcessCGroup]) -> Option<&'a str> {
+    cgroups.iter().find(|cgroup| cgroup.controllers.join(",") == controller)?.pathname.strip_prefix('/')
 }
 
 /// The number after `label` in a file.
 fn read_number(file: &Path, label: &str) -> Option<usize> {
     read_to_string(file).ok()?.lines().find_map(|line| line.strip_prefix(label)?.trim().parse().ok())
-}
-
-fn read_bytes<const N: usize>(path: &str, names: [&str; N]) -> [Option<usize>; N] {
-    let text = read_to_string(path).unwrap_or_default();
-    names.map(|name| {
-        let kib = text.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB"))?;
-        Some(kib.parse::<usize>().ok()? * 1024)
-    })
 }
 
 fn to_size(bytes: u64) -> usize {
@@ -160,12 +153,15 @@ mod tests {
         mount
     }
 
+    fn limit_of(cgroups: &str, mount: &Path) -> usize {
+        lowest_limit(&ProcessCGroups::from_read(cgroups.as_bytes()).unwrap().0, mount)
+    }
+
     #[test]
     fn the_limit_of_a_parent_counts_in_both_versions_of_cgroups() {
         let mount =
             mount_with(&[("a/b/memory.max", "max\n"), ("a/memory.max", "7\n"), ("memory/memory.limit_in_bytes", "9")]);
-        let found =
-            ["0::/a/b", "3:cpu:/a\n4:memory:/outside", "0::/"].map(|cgroups| lowest_limit(cgroups, mount.path()));
+        let found = ["0::/a/b", "3:cpu:/a\n4:memory:/outside", "0::/"].map(|cgroups| limit_of(cgroups, mount.path()));
         assert_eq!(found, [7, 9, usize::MAX]);
     }
 
@@ -175,7 +171,7 @@ mod tests {
             ("memory/memory.limit_in_bytes", "9223372036854771712\n"),
             ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 8\nhierarchical_memsw_limit 16\n"),
         ]);
-        assert_eq!(lowest_limit("4:memory:/task/container", mount.path()), 8);
+        assert_eq!(limit_of("4:memory:/task/container", mount.path()), 8);
     }
 
     #[test]
@@ -184,12 +180,12 @@ mod tests {
             ("memory/memory.stat", "hierarchical_memory_limit 1\n"),
             ("memory/task/memory.stat", "hierarchical_memory_limit 8\n"),
         ]);
-        assert_eq!(lowest_limit("4:memory:/task/container", mount.path()), 8);
+        assert_eq!(limit_of("4:memory:/task/container", mount.path()), 8);
     }
 
     #[test]
     fn the_lower_of_a_throttling_limit_and_a_hard_one_counts() {
         let mount = mount_with(&[("a/memory.high", "5\n"), ("a/b/memory.max", "7\n"), ("a/c/memory.max", "3\n")]);
-        assert_eq!(["0::/a", "0::/a/b", "0::/a/c"].map(|cgroups| lowest_limit(cgroups, mount.path())), [5, 5, 3]);
+        assert_eq!(["0::/a", "0::/a/b", "0::/a/c"].map(|cgroups| limit_of(cgroups, mount.path())), [5, 5, 3]);
     }
 }

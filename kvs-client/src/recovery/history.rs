@@ -6,7 +6,6 @@ use std::path::Path;
 use kvs_objects::archive::changes::{Event, Line};
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::shell::quoted;
-use kvs_protocol::backup_record::to_hex;
 use serde_json::json;
 
 use super::server_program::{self, SERVER, cannot_run};
@@ -58,8 +57,8 @@ pub(crate) fn server_flags(query: &HistoryQuery, database: u8, has_db_flag: bool
     let zone = Zone::local();
     // Kubernetes would expand `$(NAME)` in a key, and takes only UTF-8.
     let keys = match (&query.key, &query.prefix) {
-        (Some(key), _) => to_hex(key.as_encoded_bytes()),
-        (None, Some(prefix)) => format!("--prefix={}", to_hex(prefix.as_encoded_bytes())),
+        (Some(key), _) => hex::encode(key.as_encoded_bytes()),
+        (None, Some(prefix)) => format!("--prefix={}", hex::encode(prefix.as_encoded_bytes())),
         (None, None) if has_db_flag => "--prefix=".to_owned(),
         (None, None) => return Err(Error::Usage("name a key, or give --prefix PREFIX or --db NUMBER".into())),
     };

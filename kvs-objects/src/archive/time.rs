@@ -39,12 +39,7 @@ impl Zone {
     /// The zone of the environment variable `TZ`, or else of this machine, or else UTC.
     #[must_use]
     pub fn local() -> Self {
-        let of_file = |path: &str| TimeZone::tzif("local", &std::fs::read(path).ok()?).ok();
-        let of_variable = std::env::var("TZ").ok().and_then(|name| {
-            let name = name.trim_start_matches(':');
-            TimeZone::get(name).or_else(|_| TimeZone::posix(name)).ok().or_else(|| of_file(name))
-        });
-        Self(of_variable.or_else(|| of_file("/etc/localtime")).unwrap_or(TimeZone::UTC))
+        Self(TimeZone::try_system().unwrap_or(TimeZone::UTC))
     }
 
     /// The zone with a name such as `Asia/Kolkata`, or with an offset such as `+05:30` or `UTC+2`, which is east of

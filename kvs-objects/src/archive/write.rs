@@ -1,7 +1,6 @@
 //! Writes the objects of a timeline. A file is complete and durable, or absent.
 
 use std::fs::{self, File};
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::{Path, PathBuf};
@@ -12,6 +11,7 @@ use kvs_protocol::archive::{Event, Mark, Page};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tempfile::NamedTempFile;
 
 use super::catalogue::read_json;
 use super::layout::{Directory, MarkKind, ObjectName, RESERVED};
@@ -76,7 +76,7 @@ impl Directory {
     /// write, which some services ignore.
     #[doc(hidden)]
     pub fn reserve_base(&self, from: u64) -> io::Result<Option<Location>> {
-        let own = self.base(from).with_suffix(&format!("{RESERVED}{}", RandomState::new().hash_one(from)));
+        let own = self.base(from).with_suffix(&format!("{RESERVED}{}", getrandom::u64()?));
         put(&own, Vec::new())?;
         let objects = self.bases()?.into_iter().filter(|(other, _)| *other == from);
         Ok((objects.count() <= 1).then_some(own))
@@ -166,8 +166,8 @@ fn create(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
         Location::Local(path) => std::path::absolute(path)?,
         Location::Remote(object) => return object.bucket.create(&object.key, bytes),
     };
-    let unfinished = write_beside(&path, &bytes)?;
-    fs::hard_link(&unfinished, &path).and(fs::remove_file(&unfinished)).and_then(|()| settle(&path))
+    write_beside(&path, &bytes)?.persist_noclobber(&path)?;
+    settle(&path)
 }
 
 fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
@@ -175,23 +175,26 @@ fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
         Location::Local(path) => std::path::absolute(path)?,
         Location::Remote(object) => return object.bucket.put(&object.key, bytes),
     };
-    let unfinished = write_beside(&path, &bytes)?;
-    fs::rename(&unfinished, &path).inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+    write_beside(&path, &bytes)?.persist(&path)?;
     settle(&path)
 }
 
 /// Writes and fsyncs a file in the directory of `path`. Its name is random, so that no other writer can publish it, and
 /// begins with a dot, so that no listing takes it for an object.
-fn write_beside(path: &Path, bytes: &[u8]) -> io::Result<PathBuf> {
+fn write_beside(path: &Path, bytes: &[u8]) -> io::Result<NamedTempFile> {
     let missing: Vec<&Path> = path.ancestors().skip(1).take_while(|directory| !directory.exists()).collect();
     missing
         .into_iter()
         .rev()
         .try_for_each(|directory| fs::create_dir_all(directory).and_then(|()| settle(directory)))?;
 
-    let unfinished = path.with_file_name(format!(".{}.{UNFINISHED}", RandomState::new().hash_one(path)));
-    let mut file = File::options().write(true).create_new(true).mode(FILE_MODE).open(&unfinished)?;
-    file.write_all(bytes).and_then(|()| file.sync_all()).inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+    // The errors of `tempfile_in` would have the random name, so the archiver would report each retry as a new problem.
+    let open = |name: &Path| File::options().write(true).create_new(true).mode(FILE_MODE).open(name);
+    let suffix = format!(".{UNFINISHED}");
+    let unfinished =
+        tempfile::Builder::new().prefix(".").suffix(&suffix).make_in(path.parent().unwrap_or(path), open)?;
+    unfinished.as_file().write_all(bytes)?;
+    unfinished.as_file().sync_all()?;
     Ok(unfinished)
 }
 

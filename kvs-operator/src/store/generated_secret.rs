@@ -5,7 +5,6 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
-use kvs_protocol::backup_record::to_hex;
 use rustls::crypto::ring::default_provider;
 
 use super::validate::ValidStore;
@@ -38,7 +37,7 @@ async fn find_or_create<'a>(
     }
     let mut random = [0; 32];
     default_provider().secure_random.fill(&mut random).expect("the system has random numbers");
-    let entries = entries(to_hex(&random)).into_iter().map(|(key, value)| (key.to_owned(), value));
+    let entries = entries(hex::encode(random)).into_iter().map(|(key, value)| (key.to_owned(), value));
     let secret = Secret { metadata, string_data: Some(entries.collect()), ..Secret::default() };
     secrets.create(&name, &secret).await.map(|()| None)
 }

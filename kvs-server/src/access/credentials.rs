@@ -9,8 +9,8 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use hex::FromHex as _;
 use kvs_commands::Scope;
-use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::names::Role;
 use serde::{Deserialize, Deserializer};
@@ -205,8 +205,8 @@ impl Credentials {
                 ));
             }
             (Some(token), None) => digest(token.as_bytes()),
-            (None, Some(hex)) => from_hex(&hex)
-                .ok_or("`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
+            (None, Some(digits)) => Digest::from_hex(digits.trim())
+                .map_err(|_| "`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
             _ => return Err("it needs one of `token` and `sha256`".to_owned()),
         };
         if let Some(index) = self.tokens.iter().position(|other| other.0 == digest && other.1 != grant) {
@@ -311,12 +311,6 @@ fn check_name(name: &str, names: &mut HashSet<String>) -> Result<(), String> {
         return Err("its `name` is empty or belongs to another entry; use a different name for each".to_owned());
     }
     Ok(())
-}
-
-fn from_hex(text: &str) -> Option<Digest> {
-    let text = text.trim().to_ascii_lowercase();
-    let byte = |index: usize| u8::from_str_radix(&text[2 * index..][..2], 16).expect("the digits were checked");
-    is_sha256(&text).then(|| std::array::from_fn(byte))
 }
 
 #[cfg(test)]

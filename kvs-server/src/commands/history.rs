@@ -171,8 +171,7 @@ impl History {
 
     fn pattern(&self) -> Result<Pattern, ServerError> {
         let typed = self.key.as_ref().or(self.prefix.as_ref()).map_or(&[][..], |word| word.as_encoded_bytes());
-        let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair.get(..2)?).ok()?, 16).ok();
-        let start = if self.hex { typed.chunks(2).map(byte).collect() } else { Some(typed.to_vec()) };
+        let start = if self.hex { hex::decode(typed).ok() } else { Some(typed.to_vec()) };
         let invalid = || ServerError::Configuration("with --hex, give two hexadecimal digits for each byte".into());
         Ok(Pattern { start: start.ok_or_else(invalid)?, is_prefix: self.prefix.is_some() })
     }

@@ -3,7 +3,7 @@
 use std::io::{self, Read as _};
 
 use kvs_objects::Location;
-use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES, to_hex};
+use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES};
 use ring::digest::{Context, SHA256};
 
 use super::small_file::{failed, if_exists};
@@ -27,7 +27,7 @@ pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<String, Se
         }
         None => return Err(damaged(&path, "the checksums of the backup are missing")),
     };
-    let found = to_hex(&digest(&text));
+    let found = hex::encode(digest(&text));
     if let Some(wanted) = sha256.filter(|wanted| *wanted != found) {
         return Err(damaged(&path, &format!("the checksums of the backup have SHA-256 {found}, expected {wanted}")));
     }
@@ -64,5 +64,5 @@ pub(super) fn sha256_of(file: &Location) -> io::Result<String> {
     while let count @ 1.. = file.read(&mut chunk)? {
         context.update(&chunk[..count]);
     }
-    Ok(to_hex(context.finish().as_ref()))
+    Ok(hex::encode(context.finish()))
 }

@@ -12,7 +12,7 @@ use kvs_engine::backup::{Restored, Restorer};
 use kvs_engine::storage::{RealStorage, Storage, StorageFile};
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::{Location, Reader};
-use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums, to_hex};
+use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums};
 
 use super::checksums::{damaged, mismatch, verify};
 use super::small_file::failed;
@@ -33,7 +33,7 @@ pub(super) fn restore(
     let unchecked = RefCell::new(others);
     let check = &|name: &str, content: &[u8]| {
         let wanted = unchecked.borrow_mut().0.remove(name);
-        let Some(reason) = wanted.and_then(|wanted| mismatch(&to_hex(&digest(content)), &wanted)) else {
+        let Some(reason) = wanted.and_then(|wanted| mismatch(&hex::encode(digest(content)), &wanted)) else {
             return Ok(());
         };
         Err(kvs_engine::Error::Corruption { file: backup.join(name).shown(), offset: 0, sequence: 0, reason })

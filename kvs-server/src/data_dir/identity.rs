@@ -10,11 +10,9 @@
 //! * the file is replaced atomically (write, fsync, rename, fsync of the directory), and only while this process has
 //!   the engine's lock.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
-use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
 
@@ -128,8 +126,8 @@ impl Identity {
 /// A random id from the operating system.
 fn random_id() -> io::Result<String> {
     let mut bytes = [0; ID_BYTES];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(to_hex(&bytes))
+    getrandom::fill(&mut bytes)?;
+    Ok(hex::encode(bytes))
 }
 
 #[cfg(test)]

@@ -39,7 +39,6 @@ use kvs_objects::archive::Point;
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::origin::{Wanted, whole_store};
 use kvs_objects::{Location, Source};
-use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::hand_over::Successor;
 use kvs_protocol::names::EngineName;
 use kvs_protocol::termination::NEEDED_VOLUME;
@@ -275,7 +274,7 @@ impl RestoreRequest<'_> {
     fn id_of_whole(&self, backup: &Location) -> Result<String, ServerError> {
         let directory = match (self.sha256, backup) {
             (Some(sha256), _) => return Ok(sha256.to_owned()),
-            (None, Location::Remote(object)) => return Ok(to_hex(&digest(object.to_string().as_bytes()))),
+            (None, Location::Remote(object)) => return Ok(hex::encode(digest(object.to_string().as_bytes()))),
             (None, Location::Local(directory)) => directory,
         };
         let list = backup.join(LIST_NAME);

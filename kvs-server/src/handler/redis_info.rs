@@ -2,11 +2,12 @@
 //!
 //! Invariant: every value is true for this server. A field that it does not measure is left out.
 
-use std::fs::read_to_string;
 use std::time::UNIX_EPOCH;
 
 use kvs_commands::{Scripts, Section};
 use kvs_engine::{Stats, WriteCounts};
+use procfs::FromRead as _;
+use procfs::process::Stat;
 use serde_json::{Map, Value};
 
 use super::server_info::ServerInfo;
@@ -118,15 +119,13 @@ fn memory(scripts: &Scripts) -> Fields {
 }
 
 fn cpu() -> Option<Fields> {
-    let stat = read_to_string("/proc/self/stat").ok()?;
-    // The times are the 12th to the 15th field after the program's name, in hundredths of a second.
-    let mut seconds =
-        stat.rsplit_once(") ")?.1.split(' ').skip(11).map(|ticks| Some(ticks.parse::<f64>().ok()? / 100.0));
+    let stat = Stat::from_file("/proc/self/stat").ok()?;
+    let ticks_per_second = procfs::ticks_per_second() as f64;
     Some(fields![
-        "used_cpu_user": seconds.next()??,
-        "used_cpu_sys": seconds.next()??,
-        "used_cpu_user_children": seconds.next()??,
-        "used_cpu_sys_children": seconds.next()??,
+        "used_cpu_user": stat.utime as f64 / ticks_per_second,
+        "used_cpu_sys": stat.stime as f64 / ticks_per_second,
+        "used_cpu_user_children": stat.cutime as f64 / ticks_per_second,
+        "used_cpu_sys_children": stat.cstime as f64 / ticks_per_second,
     ])
 }
 

@@ -7,7 +7,7 @@ use std::io::{self, BufRead as _, BufReader};
 
 use kvs_objects::Location;
 use kvs_objects::shards::{LIST_NAME, PartList, parse_checksums};
-use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES, to_hex};
+use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES};
 use ring::digest::{Context, SHA256, digest};
 use serde::Serialize;
 
@@ -98,7 +98,7 @@ pub(super) fn report(location: &Location) -> Result<BackupReport, Error> {
         files: checksums.0.len() as u64,
         bytes,
         last_sequence,
-        sha256: to_hex(digest(&SHA256, &text).as_ref()),
+        sha256: hex::encode(digest(&SHA256, &text)),
     })
 }
 
@@ -156,7 +156,7 @@ fn checksum_of(file: &Location) -> io::Result<(String, u64)> {
         context.update(content.buffer());
         content.consume(content.buffer().len());
     }
-    Ok((to_hex(context.finish().as_ref()), file.bytes))
+    Ok((hex::encode(context.finish()), file.bytes))
 }
 
 /// Reads the sequence number from a backup's file list. The number is the third field of the first line, in hexadecimal

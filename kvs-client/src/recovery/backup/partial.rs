@@ -8,7 +8,7 @@
 use kvs_objects::Location;
 use kvs_objects::shards::{LIST_NAME, PartList, part_name};
 use kvs_protocol::BackupEnd;
-use kvs_protocol::backup_record::{BackupReport, Checksums, to_hex};
+use kvs_protocol::backup_record::{BackupReport, Checksums};
 use ring::digest::{Context, SHA256, digest};
 
 use super::bucket::PartialObjects;
@@ -93,7 +93,7 @@ impl PartialBackup {
 
     fn end_file(&mut self) {
         if let Some((name, checksum)) = self.file.take() {
-            self.checksums.0.insert(name, to_hex(checksum.finish().as_ref()));
+            self.checksums.0.insert(name, hex::encode(checksum.finish()));
         }
     }
 
@@ -129,7 +129,7 @@ impl PartialBackup {
     fn commit(&mut self, last_sequence: u64) -> Result<BackupReport, Error> {
         let checksums = self.checksums.to_text(&self.location.name());
         self.sink.commit(&checksums)?;
-        let sha256 = to_hex(digest(&SHA256, checksums.as_bytes()).as_ref());
+        let sha256 = hex::encode(digest(&SHA256, checksums.as_bytes()));
         let (files, bytes) = (self.checksums.0.len() as u64, self.bytes);
         Ok(BackupReport { folder: self.location.to_string(), files, bytes, last_sequence, sha256 })
     }
@@ -217,7 +217,7 @@ mod tests {
         File::open(here.path().join("monday.sha256")).unwrap().set_modified(time).unwrap();
         let found = serde_json::json!(existing::CompletedBackup::existing(&at(&directory)).unwrap());
         assert_eq!(found["made_at"], "1970-01-02T00:01:01Z");
-        assert_eq!(to_hex(digest(&SHA256, &checksums).as_ref()), backup.sha256);
+        assert_eq!(hex::encode(digest(&SHA256, &checksums)), backup.sha256);
         fs::write(directory.join("MANIFEST"), "abd").unwrap();
         assert!(existing::report(&at(&directory)).unwrap_err().to_string().contains("MANIFEST"));
     }

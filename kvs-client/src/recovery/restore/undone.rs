@@ -12,7 +12,6 @@ use kvs_objects::archive::changes::counted;
 use kvs_objects::archive::later::{LaterWrites, Query};
 use kvs_objects::archive::time::{self, Zone};
 use kvs_protocol::archive::MAX_LAG_MS;
-use kvs_protocol::backup_record::to_hex;
 use serde_json::json;
 
 use super::CHANGES_WAIT;
@@ -209,7 +208,7 @@ fn flags(query: &Query, point: &Resolved) -> Vec<String> {
     let prefix = if let [only] = query.selection.prefixes()[..] { only } else { b"" };
     let mut flags = vec![
         "--hex".to_owned(),
-        format!("--prefix={}", to_hex(prefix)),
+        format!("--prefix={}", hex::encode(prefix)),
         format!("--db={}", query.selection.database),
         format!("--since={}", Zone::local().exact(first_change_ms(point))),
         format!("--later-writes={}", json!(query)),

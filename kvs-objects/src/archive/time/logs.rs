@@ -7,14 +7,12 @@ use jiff::civil::Date;
 
 /// The digits of the seconds of a Unix time from 2001 to 2286.
 const SECOND_DIGITS: usize = 10;
-/// The dates of Go and nginx, of Apache, of Redis and HTTP, and of syslog and `date` after their year was moved.
-const DATE_FORMATS: [&str; 4] = ["%Y/%m/%d", "%d/%b/%Y", "%d %b %Y", "%b %d %Y"];
+/// The dates of ISO 8601, of Redis and HTTP, and of syslog and `date` after their year was moved.
+const DATE_FORMATS: [&str; 3] = ["%F", "%d %b %Y", "%b %d %Y"];
 const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
 /// Removes the brackets, quotes and punctuation that are copied with a time.
 pub(super) fn without_punctuation(text: &str) -> &str {
-    // Celery's bracket also has the level and the process.
-    let text = text.strip_prefix('[').and_then(|inner| inner.split_once(": ")).map_or(text, |(time, _)| time);
     text.trim_start_matches(['[', '"']).trim_end_matches([']', '"', ':', ',', ';', '.'])
 }
 
@@ -32,20 +30,13 @@ pub(super) fn unix_time(text: &str) -> Option<Timestamp> {
 /// Rewrites a time such as `01 Mar 2026 14:02:07` as `2026-03-01 14:02:07`. A date without a year is the last one up
 /// to `today`.
 pub(super) fn with_iso_date(text: &str, today: Date) -> Option<String> {
-    // Apache joins the date and the time with a colon.
-    let is_joined = text.split_once(':').is_some_and(|(date, _)| date.contains('/') && !date.contains(' '));
-    let text = if is_joined { text.replacen(':', " ", 1) } else { text.to_owned() };
     let mut words: Vec<&str> = text.split_whitespace().map(|word| word.trim_end_matches(',')).collect();
     words.retain(|word| !WEEKDAYS.contains(word));
     let mut clock = words.split_off(words.iter().position(|word| word.contains(':')).unwrap_or(words.len()));
     words.extend(clock.pop_if(|word| word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_digit())));
-    // Go prints the name of the zone after its offset.
-    if clock.len() == 3 && clock[1].starts_with(['+', '-']) {
-        clock.pop();
-    }
     let typed = words.join(" ");
     let in_year = |year: i16| Date::strptime("%b %d %Y", format!("{typed} {year}")).ok().filter(|date| *date <= today);
-    let date = DATE_FORMATS.iter().chain(&["%F"]).find_map(|format| Date::strptime(format, &typed).ok());
+    let date = DATE_FORMATS.iter().find_map(|format| Date::strptime(format, &typed).ok());
     let date = date.filter(|date| date.year() >= 1970);
     let date = date.or_else(|| in_year(today.year())).or_else(|| in_year(today.year() - 1))?;
     Some(format!("{date} {}", clock.join(" ")))
