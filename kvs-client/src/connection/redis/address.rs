@@ -3,6 +3,7 @@
 //! Invariant: errors never quote the address, because it can contain a password.
 
 use kvs_protocol::Token;
+use percent_encoding::percent_decode_str;
 
 use crate::connection::address::Address;
 use crate::error::Error;
@@ -51,26 +52,15 @@ impl RedisAddress {
             if host.is_empty() || host.starts_with(':') { format!("{DEFAULT_HOST}{host}") } else { host.to_owned() };
         let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
         let host = if has_port { host } else { format!("{host}:{DEFAULT_PORT}") };
-        let given = |bytes: Vec<u8>| Some(bytes).filter(|bytes| !bytes.is_empty());
+        let decoded = |text: &str| (!text.is_empty()).then(|| Token::new(Vec::from_iter(percent_decode_str(text))));
         Some(Self {
             address: host.parse().ok()?,
             is_tls,
-            user: given(decode(user)?).map(Token::new),
-            password: given(decode(password)?).map(Token::new),
+            user: decoded(user),
+            password: decoded(password),
             database: database.map(str::parse).transpose().ok()?,
         })
     }
-}
-
-/// Decodes the percent-encoding of a URL, such as `%40`.
-fn decode(text: &str) -> Option<Vec<u8>> {
-    let mut parts = text.split('%');
-    let mut decoded = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        decoded.push(u8::from_str_radix(part.get(..2)?, 16).ok()?);
-        decoded.extend_from_slice(&part.as_bytes()[2..]);
-    }
-    Some(decoded)
 }
 
 #[cfg(test)]
@@ -84,6 +74,7 @@ mod tests {
             ("redis://localhost/", "localhost:6379", None, None, None),
             ("redis://[::1]/3", "[::1]:6379", None, None, Some(3)),
             ("redis://:p%40ss@10.0.0.1:1/2", "10.0.0.1:1", None, Some("p@ss"), Some(2)),
+            ("redis://:100%@cache", "cache:6379", None, Some("100%"), None),
             ("rediss://ann:a@b:c@cache:6380", "cache:6380", Some("ann"), Some("a@b:c"), None),
             ("REDIS://word@:7000/0/", "127.0.0.1:7000", Some("word"), None, Some(0)),
             ("valkey://", "127.0.0.1:6379", None, None, None),
@@ -102,7 +93,7 @@ mod tests {
 
     #[test]
     fn no_error_shows_a_password() {
-        for wrong in ["redis://:secret@host:port", "a secret", "redis://:secret%4@host", "http://:secret@host:1", ""] {
+        for wrong in ["redis://:secret@host:port", "a secret", "http://:secret@host:1", ""] {
             let error = RedisAddress::parse(wrong).unwrap_err();
             assert!(error.exit_code() == 2 && !error.to_string().contains("secret"), "{error}");
         }
