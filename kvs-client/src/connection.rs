@@ -10,6 +10,7 @@ pub(crate) mod api_server;
 pub(crate) mod databases;
 pub(crate) mod idempotency;
 pub(crate) mod redis;
+pub(crate) mod release;
 pub(crate) mod retry;
 pub(crate) mod scan;
 pub(crate) mod security;

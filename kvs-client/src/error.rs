@@ -5,6 +5,7 @@ use std::path::Path;
 
 use kvs_objects::{Cause, InvalidLocation, ServiceError};
 use kvs_protocol::refusal::Refusal;
+use kvs_protocol::release::{OLDEST_RELEASE, Release};
 use kvs_protocol::secrets::without_credentials;
 use kvs_protocol::{ErrorCode, WireError, termination};
 use serde_json::{Value, json};
@@ -77,6 +78,13 @@ pub(crate) enum Error {
     /// The server refused the request.
     #[error("{place} refused: {error} ({}){}", error.code, advice_of(error))]
     Refused { place: String, error: WireError },
+
+    /// The server is older than [`OLDEST_RELEASE`].
+    #[error(
+        "{place} runs {release}, but this client needs {OLDEST_RELEASE} or newer, so nothing was changed; use \
+         kvs-client {release}, or upgrade the store (docs/reference/versions.md#older-stores)"
+    )]
+    TooOld { place: String, release: Release },
 
     /// A member of a replicated store responds, but can't serve requests.
     #[error("{place} is not ready: {causes}")]
@@ -172,6 +180,7 @@ impl Error {
             Self::Security(_) => ("security", 4),
             Self::Timeout { .. } => ("timeout", 5),
             Self::NotReady { .. } => ("not_ready", 6),
+            Self::TooOld { .. } => ("too_old", 6),
             Self::Refused { error, .. } if matches!(error.code, Unauthenticated | Forbidden) => {
                 (error.code.as_str(), 4)
             }
@@ -230,6 +239,7 @@ fn advice_of(error: &WireError) -> &'static str {
         ErrorCode::Forbidden if Refusal::Role.is_quoted_in(&error.message) => {
             "; use a token or a certificate with a higher role"
         }
+        ErrorCode::UnknownVerb => "; use the kvs-client of the server's release, or upgrade the server",
         ErrorCode::ShuttingDown => "; try again when it is back",
         _ => "",
     }
@@ -247,7 +257,7 @@ mod tests {
         match error {
             Error::Data(_) | Error::Connect { .. } | Error::Broken { .. } | Error::NotAServer { .. } => true,
             Error::Timeout { .. } | Error::Refused { .. } | Error::Output(_) | Error::Runtime(_) => true,
-            Error::Compacted { .. } | Error::SlotsMoved { .. } => true,
+            Error::Compacted { .. } | Error::SlotsMoved { .. } | Error::TooOld { .. } => true,
             // This variant repeats the message of its inner error and appends a warning.
             Error::AfterSending(error) => has_row(error),
             // These errors need no advice.
@@ -284,6 +294,8 @@ mod tests {
             (refused(ErrorCode::Unauthenticated), "a cause", "here", "--token-file"),
             (Error::Refused { place: place(), error: of_role }, "a cause", "here", "higher role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
+            (refused(ErrorCode::UnknownVerb), "a cause", "here", "upgrade"),
+            (Error::TooOld { place: place(), release: Release::new(0, 8, 0) }, "0.8.0", "here", "upgrade"),
             (Error::Compacted { place: place() }, "too old", "here", "scan"),
             (Error::SlotsMoved { place: place() }, "another shard", "here", "try again"),
             (Error::Output(cause()), "a cause", "standard output", "redirected"),

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::thread;
 
 use crate::support::redis::{run_commands, servers};
-use crate::support::{Server, client, fake, run, server, with_input};
+use crate::support::{Server, run, server, with_input};
 
 /// One small collection of each type, as `export` writes them, in sorted order.
 const LINES: &str = r#"{"key":"e","type":"stream","elements":[],"lastId":"0-0"}
@@ -321,28 +321,6 @@ fn collections_use_the_token_and_its_role() {
     assert_eq!(with_input(&server, &["import", "-", "--token-file", &reader], line.as_bytes()).code, Some(4));
     import(&server, &["--token-file", &writer], &line);
     assert_eq!(server.run(["export", "--token-file", &reader]).text(), line);
-}
-
-#[test]
-#[ignore = "needs Redis"]
-fn a_server_without_collections_is_named_as_the_cause() {
-    let addr = fake::listen(|mut stream| {
-        thread::spawn(move || {
-            let mut buffer = [0; 1024];
-            while let Ok(1..) = stream.read(&mut buffer) {
-                stream.write_all(if buffer[0] == b'*' { b"*1\r\n$-1\r\n" } else { b"{\"ok\":null}\n" }).unwrap();
-            }
-        });
-    });
-    let (redis, _server, directory) = servers(&[]);
-    let file = directory.path().join("all.jsonl");
-    fs::write(&file, queue_line("a", "")).unwrap();
-    let outcome = run(client(["import", "--addr", &addr.to_string()]).arg(&file));
-    assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:1: this server stores only"), "{outcome:?}");
-    run_commands(redis.addr, "SET text v\nRPUSH queue a");
-    let flags = ["--if-missing", "--from-redis", &redis.addr.to_string()];
-    let outcome = run(client(["import", "--addr", &addr.to_string()]).args(flags));
-    assert!(outcome.code == Some(1) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
 }
 
 #[test]

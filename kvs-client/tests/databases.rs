@@ -82,12 +82,3 @@ fn an_import_into_one_database_never_merges_two() {
     import("").assert_fails_naming(7, &["another run", "--db 7"]);
     assert_eq!(server.run(["export"]).text(), "{\"key\":\"k\",\"value\":\"zero\",\"db\":7}\n");
 }
-
-#[test]
-fn a_server_without_databases_is_named_as_the_cause() {
-    let addr = fake::idle_store(|_| Some(fake::NO_DATABASES));
-    for command in ["get k", "export --prefix k"] {
-        let outcome = run(client(command.split(' ')).args(["--db", "1", "--addr", &addr.to_string()]));
-        assert!(outcome.errors.contains("only database 0") && !outcome.errors.contains("restarted"), "{outcome:?}");
-    }
-}

@@ -211,9 +211,11 @@ fn an_oversized_line_is_reported_with_the_limit() {
 #[test]
 fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
     let addr = fake::listen(|mut stream| {
-        // The first request is a ping, and the client waits for its response.
-        let _ = BufReader::new(&stream).read_line(&mut String::new());
-        stream.write_all(b"{\"ok\":null}\n").unwrap();
+        // The client asks for the version, the shards and the evictions, and waits for each response.
+        for request in BufReader::new(&stream).lines().take(3) {
+            let response = fake::respond_to_info(&request.unwrap()).unwrap();
+            (&stream).write_all(format!("{response}\n").as_bytes()).unwrap();
+        }
         if stream.read_exact(&mut vec![0; 64 * 1024]).is_ok() {
             // Send the line and its newline in one write, as a server does. Nagle's algorithm could delay a separate
             // newline until the connection closes, and the newline would be lost.
@@ -242,10 +244,9 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
     for code in ["busy", "no_leader", "outcome_unknown"] {
         let refusal: &str = format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
         let mut requests = 0;
-        let (addr, lines) = fake::respond_to_lines(move |_| {
+        let (addr, lines) = fake::store(move |_| {
             requests += 1;
-            // The first request asks for evictions.
-            Some(if requests == 4 { refusal } else { r#"{"ok":null}"# })
+            Some(if requests == 3 { refusal } else { r#"{"ok":null}"# })
         });
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("keys.jsonl");
@@ -265,9 +266,7 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
 fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
     let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
     let mut refusals = codes.iter().map(refusal);
-    let (addr, _lines) = fake::respond_to_lines(move |line| {
-        Some(if line.contains("\"info\"") { None } else { refusals.next() }.unwrap_or(r#"{"ok":null}"#))
-    });
+    let (addr, _lines) = fake::store(move |_| Some(refusals.next().unwrap_or(r#"{"ok":null}"#)));
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("keys.jsonl");
     fs::write(&file, "{\"key\":\"k\",\"value\":\"v\"}\n").unwrap();

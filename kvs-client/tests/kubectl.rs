@@ -660,15 +660,15 @@ fn an_interrupted_drill_deletes_its_scratch_store() {
 }
 
 #[test]
-fn a_restore_whose_store_serves_is_not_continued() {
+fn a_finished_restore_is_not_continued() {
     let setup = Setup::new();
     let plan = json!({"id": "0000abcd", "step": "start", "shards": 1, "description": "monday"}).to_string();
     setup.cluster.state().store.as_mut().unwrap()["metadata"]["annotations"] =
         json!({"kvs.aryavarth.io/restore-in-place": plan});
     let would_continue = || setup.run("restore orders --in-place").text().contains("finish the interrupted restore");
-    setup.set_condition("Available", "False", "NotServing");
     assert!(would_continue());
-    setup.set_condition("Available", "True", "Serving");
+    setup.cluster.state().store.as_mut().unwrap()["status"]["restoreInPlace"] =
+        json!({"plan": plan, "state": "Finished"});
     assert!(!would_continue());
     setup
         .run("restore orders --continue --yes")

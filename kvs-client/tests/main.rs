@@ -19,6 +19,7 @@ mod losses;
 mod manual;
 #[cfg(feature = "object-storage")]
 mod object_storage;
+mod old_servers;
 mod output;
 #[cfg(feature = "object-storage")]
 mod providers;

@@ -361,7 +361,7 @@ fn the_prompt_exits_when_its_output_closes_despite_open_input() {
 #[test]
 fn an_import_shows_a_bar() {
     let mut is_first = true;
-    let (addr, _) = fake::respond_to_lines(move |line| {
+    let (addr, _) = fake::store(move |line| {
         if line.contains("\"set\"") && std::mem::take(&mut is_first) {
             // Wait longer than the interval between updates of the bar.
             std::thread::sleep(std::time::Duration::from_millis(250));
@@ -427,9 +427,6 @@ fn messages_during_an_export_appear_below_the_bar() {
     let (first, last) = (page("\"x\""), page("null"));
     let mut was_refused = false;
     let addr = fake::idle_store(move |line| {
-        if line.contains("\"db\"") {
-            return Some(fake::NO_DATABASES);
-        }
         Some(match line.contains("\"cursor\"") {
             _ if line.contains("\"count\"") => r#"{"ok":16}"#,
             true => {

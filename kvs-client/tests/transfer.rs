@@ -146,8 +146,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
             fs::write(&made, "precious").unwrap();
         }
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":null}}"#;
-        let count = if line.contains("\"db\"") { fake::NO_DATABASES } else { r#"{"ok":1}"# };
-        Some(if line.contains("\"count\"") { count } else { page })
+        Some(if line.contains("\"count\"") { r#"{"ok":1}"# } else { page })
     });
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &addr.to_string()]));
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
@@ -190,7 +189,7 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     let lines: String = (0..LINES).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}\n")).collect();
     fs::write(&file, lines).unwrap();
     // The server is so slow that the import takes a few seconds.
-    let (addr, sent) = fake::respond_to_lines(|_| {
+    let (addr, sent) = fake::store(|_| {
         std::thread::sleep(std::time::Duration::from_micros(100));
         Some(r#"{"ok":null}"#)
     });
@@ -211,9 +210,9 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     assert!(outcome.errors.contains(&format!("line {saved} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
     let first = format!("{{\"set\":{{\"key\":\"{saved}\",");
-    // `after` may begin with lines that the killed import had sent. The resumed import begins with two `info` requests, and
+    // `after` may begin with lines that the killed import had sent. The resumed import begins with four `info` requests, and
     // ends with one.
-    let start = after.iter().position(|line| line.contains("\"info\"")).expect("the store's id is requested") + 2;
+    let start = after.iter().position(|line| line.contains("\"info\"")).expect("the version is requested") + 4;
     assert!(after[start].starts_with(&first), "the line after the checkpoint is sent first: {}", after[start]);
     assert_eq!(after.len() - start - 1, LINES - saved, "every line after the checkpoint is sent once");
     assert!(!checkpoint.exists(), "a complete import removes its checkpoint");
@@ -294,8 +293,8 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     let shared = Arc::clone(&is_another);
     let (addr, _sent) = fake::respond_to_lines(move |line| {
         Some(match (line.contains("\"info\""), shared.load(Ordering::SeqCst)) {
-            (true, false) => r#"{"ok":{"server":{"storeId":"one"}}}"#,
-            (true, true) => r#"{"ok":{"server":{"storeId":"another"}}}"#,
+            (true, false) => r#"{"ok":{"server":{"version":"99.0.0","storeId":"one"}}}"#,
+            (true, true) => r#"{"ok":{"server":{"version":"99.0.0","storeId":"another"}}}"#,
             (false, _) => r#"{"ok":null}"#,
         })
     });
@@ -407,7 +406,7 @@ fn a_new_export_deletes_the_old_checkpoint() {
     let addr = fake::idle_store(|line| {
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#;
         // The connection breaks after the first page.
-        (!line.contains("\"cursor\"")).then_some(if line.contains("\"db\"") { fake::NO_DATABASES } else { page })
+        (!line.contains("\"cursor\"")).then_some(page)
     });
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
@@ -427,7 +426,6 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
         let addr = fake::idle_store(move |line| {
             scans += u32::from(line.contains("\"scan\""));
             Some(match (line.contains("\"cursor\""), scans) {
-                _ if line.contains("\"db\"") => fake::NO_DATABASES,
                 _ if line.contains("\"count\"") => r#"{"ok":2}"#,
                 (true, 2) => r#"{"error":{"code":"invalid_request","message":"no such cursor"}}"#,
                 (true, _) => r#"{"ok":{"entries":[{"key":"b","value":"2"}],"cursor":null}}"#,

@@ -102,7 +102,6 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  kvs-client completion bash > /etc/bash_completion.d/kvs-client\n  source <(kvs-client completion zsh)"
     )]
-    #[command(alias = "completions")]
     Completion {
         /// The shell
         shell: Shell,

@@ -8,14 +8,11 @@ use crate::connection::idempotency::Idempotency;
 use crate::connection::shards::Router;
 use crate::error::Error;
 
-/// The databases 1 to 15 that have keys, in ascending order, each with its number of keys. The list is empty for a
-/// server that has only database 0.
+/// The databases 1 to 15 that have keys, in ascending order, each with its number of keys.
 pub(crate) async fn others(session: &mut Router) -> Result<Vec<(u8, u64)>, Error> {
     let databases: Vec<u8> = (1..DATABASES).collect();
-    match counts(session, &databases).await {
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(Vec::new()),
-        counted => Ok(databases.into_iter().zip(counted?.0).filter(|(_, keys)| *keys > 0).collect()),
-    }
+    let (counts, _) = counts(session, &databases).await?;
+    Ok(databases.into_iter().zip(counts).filter(|(_, keys)| *keys > 0).collect())
 }
 
 /// The number of keys in a database. While slots move, it includes the copies of their keys.

@@ -40,7 +40,7 @@ pub(crate) struct Redis {
     evictions: (u64, u64),
     /// The bytes that were left below `maxmemory` at the last `INFO`; `None` without that limit.
     pub(crate) room: Option<usize>,
-    /// Whether the times of hash fields are read and written; `None` until the server was asked.
+    /// Whether the fields of a hash can expire; `None` until the server was asked.
     pub(crate) has_field_times: Option<bool>,
 }
 

@@ -24,7 +24,6 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
-use kvs_protocol::refusal::Refusal;
 use kvs_protocol::shards::Moved;
 use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, RequestId, Verb, WireError};
 use tokio::time::{sleep, timeout};
@@ -175,12 +174,8 @@ impl Session {
 
     /// The id of the store; `None` if the server does not report one.
     pub(crate) async fn store_id(&mut self) -> Result<Option<String>, Error> {
-        match self.call(Verb::Info { section: Some("server".to_owned()) }).await {
-            Ok(Answer::Info(info)) => Ok(info.get("server", "storeId").and_then(|id| id.as_str()).map(str::to_owned)),
-            Ok(_) => Ok(None),
-            Err(Error::Refused { error, .. }) if error.code == ErrorCode::UnknownVerb => Ok(None),
-            Err(error) => Err(error),
-        }
+        let info = self.info(Some("server")).await?;
+        Ok(info.get("server", "storeId").and_then(|id| id.as_str()).map(str::to_owned))
     }
 
     /// Takes the connection out of the session, or opens one, for a caller that streams without `call`.
@@ -310,7 +305,7 @@ impl Session {
                         Err(moved)
                     }
                     Err(error) => {
-                        refusal = Some(explained(error));
+                        refusal = Some(error);
                         continue;
                     }
                 };
@@ -437,14 +432,6 @@ impl Session {
 
     fn is_store(&self) -> bool {
         matches!(self.target, Target::Store(_))
-    }
-}
-
-/// Replaces the message with which a server without databases refuses a request for one.
-fn explained(error: WireError) -> WireError {
-    match error.code == ErrorCode::InvalidRequest && error.message == Refusal::NoDatabases.opening() {
-        true => WireError::new(error.code, "this server has only database 0; upgrade it to use other databases"),
-        false => error,
     }
 }
 

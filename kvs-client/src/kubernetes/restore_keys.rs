@@ -21,8 +21,9 @@ use super::shards;
 use super::source::{Data, Request};
 use super::target;
 use crate::arguments::{ConnectionFlags, RestoreFlags};
-use crate::cluster::{ClusterError, NOT_CONFIRMED, StoreName};
+use crate::cluster::{NOT_CONFIRMED, StoreName};
 use crate::connection::api_server::{Cluster, StoreObject};
+use crate::connection::release;
 use crate::connection::security::Security;
 use crate::connection::session::{Session, Target};
 use crate::connection::shards::Router;
@@ -61,19 +62,14 @@ pub(super) async fn run(
     let request = Request { database: Some(selection.database), ..Request::of_restore(flags)? };
     let reader = Reader { cluster, store, image: Some(&image), limit };
     let data = Data::find(&reader, id, &request).await?;
-    let flush = data.point.as_ref().and_then(|point| point.flush);
-    if let Some(other) = flush.and_then(|flush| flush.database).filter(|it| *it != selection.database) {
-        let cause = format!("the last flush is of database {other}, and the image {image} is too old to pass it over");
-        let advice = format!("upgrade the store, or name a time that `{}` lists", id.plugin("backups"));
-        return Err(ClusterError::WrongState(format!("{cause}; {advice}")).into());
-    }
     let spec = spec(store, &data, flags, selection);
     let scratch = Scratch::new(cluster, id, "keys", data.shards);
     let open = |name: &str, security| {
         let store = Store::in_cluster(cluster, name, security);
         Router::new(Session::new(Target::Store(Box::new(store)), connection.timeout()))
     };
-    let session = open(&id.name, connection.security.clone());
+    let mut session = open(&id.name, connection.security.clone());
+    release::check_store(&mut session).await?;
     let mut restore = KeyRestore {
         session,
         selection,
@@ -83,7 +79,7 @@ pub(super) async fn run(
         output,
     };
     restore.check_times(data.point.as_ref())?;
-    restore.check_later_writes_are_known(is_own_archive(store, id, &data, &request)).await?;
+    restore.check_later_writes_are_known(is_own_archive(store, id, &data, &request))?;
     let size = spec["storage"]["size"].to_string().replace('"', "");
     let volumes = if data.shards == 1 { "a volume".to_owned() } else { format!("{} volumes", data.shards) };
     let needs = format!("the store {} with {volumes} of {size}, until the keys are read", scratch.name());
@@ -107,12 +103,6 @@ pub(super) async fn run(
     deleted.unwrap_or_else(|error| print_info(&error.to_string()));
     signals.interruptible(async { Ok(()) }).await?;
     drop(signals);
-    if flush.is_some() && report.absent.is_none() {
-        print_info(
-            "the server or the operator may be too old to tell the flushes of databases apart; if another database was \
-             flushed up to 10 s earlier, these keys are from before that flush",
-        );
-    }
     restore.check_old_keys(&mut old, &report)?;
     let history = async |words: Vec<String>| reader.run(&history::COMMAND, &data.target, &words).await;
     let undone = restore.find_undone(&mut old, data.point.as_ref(), MAX_CHANGED_KEYS, history).await?;

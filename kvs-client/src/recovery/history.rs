@@ -51,7 +51,7 @@ pub(super) async fn read(archive: &Path, flags: &[String]) -> Result<String, Err
     Err(if result.status.code() == Some(USAGE_EXIT_CODE) { Error::Usage(cause) } else { Error::Data(cause) })
 }
 
-/// The flags of `kvs-server history`. For a key, a server of 0.6.0 has all of them.
+/// The flags of `kvs-server history`.
 pub(crate) fn server_flags(query: &HistoryQuery, database: u8, has_db_flag: bool) -> Result<Vec<String>, Error> {
     let times = time::range(query.since, query.until).map_err(Error::Usage)?;
     let zone = Zone::local();

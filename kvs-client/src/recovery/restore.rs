@@ -20,6 +20,7 @@ use kvs_objects::selection::Selection;
 use kvs_protocol::archive::Progress;
 
 use crate::arguments::LocalRestoreFlags;
+use crate::connection::release;
 use crate::connection::retry::Retry;
 use crate::connection::shards::Router;
 use crate::error::Error;
@@ -47,6 +48,8 @@ pub(crate) async fn run(
     let mut restore =
         KeyRestore { session, selection, flags: &flags.keys, is_confirmed: flags.yes, declined_code: 1, output };
     let (target, zone) = (Location::parse(&flags.from)?, Zone::local());
+    release::check_store(&mut restore.session).await?;
+
     let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
     let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
     let (mut flushes, mut resolved) = (Vec::new(), None);
@@ -63,7 +66,7 @@ pub(crate) async fn run(
             let has_archive = restore.archive().await.is_some();
             let is_foreign =
                 has_archive && group_of(&mut restore.session).await.is_ok_and(|group| !point.groups.contains(&group));
-            restore.check_later_writes_are_known(has_archive && !is_foreign).await?;
+            restore.check_later_writes_are_known(has_archive && !is_foreign)?;
             if !has_archive {
                 print_info("the store reports no archive, so this one may belong to another store; check the address");
             } else if is_foreign {

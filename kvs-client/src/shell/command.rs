@@ -232,10 +232,8 @@ pub(crate) async fn check(session: &mut Router, output: Output) -> Result<(), Er
         check_key(session, &name).await?;
     }
     let (place, took) = (session.place(), begin.elapsed());
-    match status::survey(session).await {
-        Ok(survey) => survey.warnings.iter().for_each(|warning| print_info(&format!("warning: {warning}"))),
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::UnknownVerb => {}
-        Err(error) => return Err(error),
+    for warning in status::survey(session).await?.warnings {
+        print_info(&format!("warning: {warning}"));
     }
     let text = format!("ok: {place} set, read, compared and removed a key in {} ms", took.as_millis());
     output.report(&text, &json!({"ok": true, "place": place, "milliseconds": took.as_secs_f64() * 1e3}))

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kvs_protocol::Answer;
 use kvs_protocol::compact::{CompactRequest, CompactState, SECTION};
-use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde_json::{Value, json};
 
 use super::status::format::size;
@@ -121,9 +121,7 @@ async fn states(session: &mut Session, request: &CompactRequest) -> Result<BTree
         let place = format!("the member {}", escape::line(absent));
         retry.announce(&format!("{place} does not respond"));
         if !retry.pause().await {
-            let causes = format!(
-                "it is away or too old, so deleted values may remain; bring it back or upgrade it, and {ADVICE}"
-            );
+            let causes = format!("it is away, so deleted values may remain; bring it back, and {ADVICE}");
             return Err(Error::NotReady { place, causes });
         }
     }
@@ -145,9 +143,6 @@ async fn ask(session: &mut Session, request: &CompactRequest) -> Result<BTreeMap
             info.sections.remove(SECTION).ok_or_else(|| session.unexpected("compact"))
         }
         Ok(_) => Err(session.unexpected("compact")),
-        Err(WireError { code: code @ ErrorCode::UnknownVerb, .. }) => {
-            Err(Error::Refused { place, error: WireError::new(code, "this server is too old for compact; upgrade it") })
-        }
         Err(error) => Err(Error::Refused { place, error }),
     }
 }

@@ -42,10 +42,9 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
     let (Survey { mut info, mut outages, warnings }, place) = (survey(session).await?, session.place());
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
     if outages.is_empty() && info.get("store", "keys").is_some() {
-        use ErrorCode::{Forbidden, InvalidRequest, UnknownVerb};
         match keys_by_database(session).await {
-            // A token may lack the right to count, and an old server the request.
-            Err(Error::Refused { error, .. }) if matches!(error.code, Forbidden | InvalidRequest | UnknownVerb) => {}
+            // A token may lack the right to count.
+            Err(Error::Refused { error, .. }) if error.code == ErrorCode::Forbidden => {}
             // The store was handed over, or a leader has not noticed yet that it has lost its majority.
             Err(Error::Refused { error, .. }) => outages.push(format!("a read has failed: {}", error.message)),
             Err(Error::Timeout { .. }) => outages.push("it responds, but has completed no read in time".to_owned()),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use kvs_protocol::watch::{HEARTBEAT, Watch, WatchLine};
-use kvs_protocol::{ClientError, ErrorCode, WireError};
+use kvs_protocol::{ClientError, ErrorCode};
 
 use crate::arguments::WatchFlags;
 use crate::connection::retry::Retry;
@@ -187,9 +187,6 @@ impl Feed {
 fn explained(place: &str, error: ClientError) -> Error {
     let place = place.to_owned();
     match error {
-        ClientError::Refused(WireError { code: code @ ErrorCode::UnknownVerb, .. }) => {
-            Error::Refused { place, error: WireError::new(code, "this server has no watch; upgrade it") }
-        }
         ClientError::Refused(error) => Error::Refused { place, error },
         error => broken(place, &error, "check that the server runs"),
     }

@@ -23,6 +23,7 @@ use kvs_objects::selection::Selection;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::arguments::ExportFlags;
+use crate::connection::release;
 use crate::connection::scan::refuse_pattern;
 use crate::connection::shards::Router;
 use crate::error::{Error, cannot_write};
@@ -49,6 +50,8 @@ pub(crate) async fn run(
     flags: ExportFlags,
     output: Output,
 ) -> Result<(), Error> {
+    release::check_store(session).await?;
+
     let prefix = flags.prefix.as_encoded_bytes();
     if prefix.contains(&b'*') {
         let pages = Pages::open(session, chosen, prefix.to_vec(), None).await?;

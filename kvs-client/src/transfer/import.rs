@@ -26,10 +26,11 @@ mod verify;
 
 use std::path::Path;
 
-use kvs_protocol::{Expected, Verb};
+use kvs_protocol::Expected;
 use tokio::task::JoinHandle;
 
 use crate::arguments::{FileFormat, FileName, ImportFlags, Loss};
+use crate::connection::release;
 use crate::connection::scan::no_wildcard;
 use crate::connection::shards::Router;
 use crate::error::Error;
@@ -74,7 +75,7 @@ pub(crate) async fn run(
         let import = Import::of_file(session, chosen, &flags, queue).await?;
         return complete(import, session, batches, &flags, output).await;
     }
-    session.call(Verb::Ping).await?;
+    release::check_store(session).await?;
     let mut store = StoreEndpoint::new(session);
     let Some((path, file)) = rdb_file else {
         let url = flags.redis.from_redis.as_deref().unwrap_or_default();
@@ -184,6 +185,9 @@ impl Import {
     ) -> Result<Self, Error> {
         let path = flags.file.as_deref().unwrap_or(Path::new("-"));
         let (file, name) = input::open(path).await?;
+        // This also reports an unreachable server at once, even if no input arrives.
+        release::check_store(session).await?;
+
         let total = file.metadata().await.ok().filter(std::fs::Metadata::is_file).map(|metadata| metadata.len());
         let named = FileName::of(path).format();
         let lines = Lines::new(file.into_std().await, name.clone());
@@ -202,7 +206,6 @@ impl Import {
         };
         let progress = Progress::new("imported", source.progress(), total);
         let storer = Storer::new(session, flags, progress).of_file(name, checkpoint);
-        // This also reports an unreachable server at once, even if no input arrives.
         let evictions = losses::store_evictions(session).await?;
         Ok(Self { reader: tokio::spawn(source.read(queue)), storer, evictions })
     }

@@ -37,16 +37,13 @@ pub(crate) struct State {
     pub(crate) bytes: u64,
     /// The completed part of the data file, in lines.
     pub(crate) lines: u64,
-    /// For an import, the CRC-32C of the completed part. Older clients write a field named `file` instead:
-    /// * In an old export checkpoint, `file` is null, so the checkpoint is accepted.
-    /// * In an old import checkpoint, `file` has an incompatible type, so the checkpoint is rejected.
-    #[serde(alias = "file")]
+    /// Import: the CRC-32C of the completed part.
     pub(crate) checksum: Option<u32>,
     /// Export: the cursor of the next page.
     pub(crate) cursor: Option<String>,
-    /// Export: the database of the next page; `None` for database 0, so that older clients read the checkpoint.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) database: Option<u8>,
+    /// Export: the database of the next page.
+    #[serde(default)]
+    pub(crate) database: u8,
     /// Export: whether the strings of that database are complete, so that the cursor is that of its collections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) collections: bool,
@@ -83,7 +80,7 @@ impl Checkpoint {
             lines: 0,
             checksum: None,
             cursor: None,
-            database: None,
+            database: 0,
             collections: false,
             mark: None,
             expiring: 0,
@@ -172,7 +169,6 @@ mod tests {
         (checkpoint.state.bytes, checkpoint.state.lines, checkpoint.state.checksum) = (10, 2, Some(30));
         checkpoint.write().unwrap();
         assert_eq!(open(directory.path(), "import jsonl", "here", Some("a")).unwrap().state, checkpoint.state);
-        assert!(open(directory.path(), "import jsonl", "here", None).is_ok(), "an older server does not report its id");
         for (what, place, id, words) in [
             ("import csv", "here", "a", "import csv"),
             ("import jsonl", "there", "a", "there"),
@@ -187,15 +183,10 @@ mod tests {
     }
 
     #[test]
-    fn old_format_checkpoints_are_accepted_only_for_exports() {
+    fn a_damaged_checkpoint_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        let old = r#"{"what":"import jsonl","place":"here","bytes":10,"lines":2,"file":[20,30],"cursor":null}"#;
-        for text in ["{", old] {
-            fs::write(directory.path().join("data.resume"), text).unwrap();
-            let error = open(directory.path(), "import jsonl", "here", None).err().unwrap();
-            assert!(error.contains("checkpoint") && error.contains("data.resume"), "{error}");
-        }
-        fs::write(directory.path().join("data.resume"), old.replace("[20,30]", "null")).unwrap();
-        assert_eq!(open(directory.path(), "import jsonl", "here", None).unwrap().state.lines, 2);
+        fs::write(directory.path().join("data.resume"), "{").unwrap();
+        let error = open(directory.path(), "import jsonl", "here", None).err().unwrap();
+        assert!(error.contains("checkpoint") && error.contains("data.resume"), "{error}");
     }
 }

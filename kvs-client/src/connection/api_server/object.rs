@@ -129,11 +129,9 @@ impl StoreObject {
         if ready.holds { Ok(ready) } else { Err(ready.summary()) }
     }
 
-    /// The warnings about the spec. An older operator reports all of them in one condition.
+    /// The warnings about the spec.
     pub(crate) fn warnings(&self) -> Vec<Warning> {
-        let condition = self.condition(ConditionType::ConfigurationWarning).filter(|found| found.holds);
-        let combined = condition.map(|Condition { reason, message, .. }| Warning { reason, message });
-        self.status.warnings.clone().unwrap_or_else(|| Vec::from_iter(combined))
+        self.status.warnings.clone().unwrap_or_default()
     }
 
     pub(crate) fn warning(&self, reason: &str) -> Option<Warning> {

@@ -36,12 +36,6 @@ impl Info {
         self.number("expired_subkeys") + self.number("expired_fields")
     }
 
-    /// The first two numbers of the announced version of Redis.
-    pub(crate) fn version(&self) -> Option<(u32, u32)> {
-        let mut numbers = self.field("redis_version")?.split('.').map_while(|number| number.parse().ok());
-        numbers.next().zip(numbers.next())
-    }
-
     /// The databases that have keys.
     pub(crate) fn databases(&self) -> Vec<u32> {
         self.0.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')?.0.parse().ok()).collect()

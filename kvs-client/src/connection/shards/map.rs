@@ -1,7 +1,7 @@
 //! Asks a server about the shards of its store, and opens a session with one of them.
 
 use kvs_protocol::shards::Status;
-use kvs_protocol::{Answer, ErrorCode, Verb};
+use kvs_protocol::{Answer, Verb};
 use serde_json::Value;
 
 use crate::connection::session::{Session, Target};
@@ -11,18 +11,12 @@ use crate::escape;
 /// The section of `info` with the shards.
 const SECTION: &str = "shards";
 
-/// Reads what a server reports about shards; `None` if its store has none, or if the server is too old for them.
+/// Reads what a server reports about shards; `None` if its store has none.
 pub(crate) async fn status(session: &mut Session) -> Result<Option<Status>, Error> {
-    let fields = match session.call(Verb::Info { section: Some(SECTION.to_owned()) }).await {
-        Ok(Answer::Info(mut info)) => info.sections.remove(SECTION).unwrap_or_default(),
-        Ok(_) => return Ok(None),
-        Err(Error::Refused { error, .. })
-            if matches!(error.code, ErrorCode::InvalidRequest | ErrorCode::UnknownVerb) =>
-        {
-            return Ok(None);
-        }
-        Err(error) => return Err(error),
+    let Answer::Info(mut info) = session.call(Verb::Info { section: Some(SECTION.to_owned()) }).await? else {
+        return Ok(None);
     };
+    let fields = info.sections.remove(SECTION).unwrap_or_default();
     if fields.is_empty() {
         return Ok(None);
     }

@@ -105,8 +105,12 @@ fn pod_refused(collected: &mut Collected) {
     collected.store.set("status.replicas", 0);
 }
 
+fn warn(collected: &mut Collected, reason: &str, message: &str) {
+    collected.store.set("status.warnings", [json!({"reason": reason, "message": message})]);
+}
+
 fn outdated_crd(collected: &mut Collected) {
-    set(collected, "ConfigurationWarning", "True", "DefinitionOld", "a part of the status is lost");
+    warn(collected, "DefinitionOld", "a part of the status is lost");
 }
 
 fn operator_down(collected: &mut Collected) {
@@ -114,7 +118,7 @@ fn operator_down(collected: &mut Collected) {
 }
 
 fn open_to_network(collected: &mut Collected) {
-    set(collected, "ConfigurationWarning", "True", "OpenToNetwork", "every client can read and write");
+    warn(collected, "OpenToNetwork", "every client can read and write");
 }
 
 fn spec_refused(collected: &mut Collected) {
@@ -398,7 +402,7 @@ fn the_members_are_asked_before_the_operator_reports_a_problem() {
 #[test]
 fn a_deleted_secret_and_a_shared_node_are_found_while_the_store_is_ready() {
     let mut collected = Collected { missing_secret: Ok(Some("orders-peers-1".into())), ..group(&[]) };
-    set(&mut collected, "ConfigurationWarning", "True", "MajorityOnOneNode", "node node1 holds a majority");
+    warn(&mut collected, "MajorityOnOneNode", "node node1 holds a majority");
     assert_eq!(causes(&collected), ["MembersSecretMissing", "MajorityOnOneNode"]);
     assert!(find(&collected)[0].next.contains("delete pods --selector"));
 }
@@ -430,9 +434,9 @@ fn a_halted_archive_and_former_data_are_findings() {
 #[test]
 fn each_warning_is_shown_and_none_hides_another() {
     let mut collected = healthy();
-    set(&mut collected, "ConfigurationWarning", "True", "TokenInTheClear", "first; second");
+    warn(&mut collected, "TokenInTheClear", "first");
     let shown = text(&collected, &[], &id());
-    assert!(shown.contains("warnings below\nwarning: TokenInTheClear: first; second"), "{shown}");
+    assert!(shown.contains("warnings below\nwarning: TokenInTheClear: first"), "{shown}");
     let warning = |reason: &str| json!({"reason": reason, "message": "words"});
     collected.store.set("status.warnings", ["TokenInTheClear", "MajorityOnOneNode"].map(warning));
     assert_eq!(causes(&collected), ["MajorityOnOneNode"]);

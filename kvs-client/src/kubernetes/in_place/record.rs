@@ -1,7 +1,6 @@
 //! Reads and writes the record of a restore in place in its KvsStore.
 
-use kvs_protocol::kubernetes::in_place::{ANNOTATION, Plan, Restore, State, Step};
-use kvs_resources::crd::ConditionType;
+use kvs_protocol::kubernetes::in_place::{ANNOTATION, Plan, Restore, State};
 use serde_json::json;
 
 use crate::cluster::{ClusterError, StoreName};
@@ -15,12 +14,7 @@ const ATTEMPTS: u32 = 10;
 pub(crate) fn latest(store: &StoreObject) -> Option<Restore> {
     let annotation = store.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION));
     let noted = store.status.restore_in_place.as_ref().map(|noted| (noted.plan.as_str(), noted.state.as_str()));
-    let mut restore = Restore::of(annotation.map(String::as_str), noted, store.wants_hibernation())?;
-    // An older operator does not record the end.
-    if restore.plan.step == Step::Start && store.has(ConditionType::Available) {
-        restore.state = State::Finished;
-    }
-    Some(restore)
+    Restore::of(annotation.map(String::as_str), noted, store.wants_hibernation())
 }
 
 /// The plan that a command can continue.

@@ -16,7 +16,6 @@ use kvs_objects::Location;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Catalogue, Directory, End, Outcome, Timeline, TimelineId, Until};
 use kvs_objects::origin::Wanted;
-use kvs_protocol::ErrorCode;
 use kvs_protocol::archive::{LogRequest, Page};
 use kvs_protocol::hand_over::{HandOver, Successor};
 use kvs_protocol::shards::Slots;
@@ -27,6 +26,7 @@ use serde_json::json;
 use super::page;
 use crate::arguments::HandOverFlags;
 use crate::cluster::NOT_CONFIRMED;
+use crate::connection::release;
 use crate::connection::session::{Session, Target};
 use crate::connection::shards::status;
 use crate::error::{Error, cannot_read, cannot_write};
@@ -37,8 +37,6 @@ use crate::recovery::backup::job::write_termination_log;
 const POLL: Duration = Duration::from_millis(250);
 const HAS_SHARDS: &str = "a store with shards can't be handed over; nothing was changed";
 const OUTDATED: &str = "another timeline has begun; nothing was changed, so begin again";
-const OLD_MEMBER: &str = "the store was not sealed, because a member runs an older version, or has not reported its \
-                          version; start and upgrade all members";
 /// The archive does not show whether its store is lost or only idle.
 pub(crate) const IF_IT_RUNS: &str = "if the store still runs, omit --force and hand it over without a loss";
 
@@ -61,6 +59,7 @@ pub(crate) async fn planned(
     yes: bool,
     output: Output,
 ) -> Result<(), Error> {
+    release::check_server(session).await?;
     if status(session).await?.is_some_and(|shards| shards.count > 1 || shards.map.is_some()) {
         return Err(Error::Usage(HAS_SHARDS.to_owned()));
     }
@@ -121,13 +120,13 @@ fn cancellation(session: &Session) -> &'static str {
 
 /// Seals a store, unless it is sealed already.
 pub(super) async fn seal(session: &mut Session, to: Successor) -> Result<Page, Error> {
-    match page::fetch(session, LogRequest { seal: Some(to), ..LogRequest::default() }, |_| ()).await {
-        Ok(Page { seal: None, .. }) => Err(Error::Data(OLD_MEMBER.to_owned())),
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
-            Err(Error::Data(OLD_MEMBER.to_owned()))
-        }
-        page => page,
+    let page = page::fetch(session, LogRequest { seal: Some(to), ..LogRequest::default() }, |_| ()).await?;
+    // A leader of 0.9.0 seals only if it has the version of each member.
+    if page.seal.is_none() {
+        let cause = "the store was not sealed, because a member has not reported its version";
+        return Err(Error::Data(format!("{cause}; start all members")));
     }
+    Ok(page)
 }
 
 async fn head(session: &mut Session) -> Result<Page, Error> {

@@ -3,9 +3,9 @@
 use kvs_objects::archive::TimelineId;
 use kvs_objects::archive::backlog::Unarchived;
 use kvs_objects::origin::whole_store;
+use kvs_protocol::BackupPart;
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Event, LogRequest, Page};
 use kvs_protocol::maintenance::Maintenance;
-use kvs_protocol::{BackupPart, ErrorCode, WireError};
 
 use crate::connection::session::Session;
 use crate::error::Error;
@@ -62,8 +62,7 @@ pub(super) async fn fetch(
         }
         Ok(())
     };
-    let end =
-        stream::receive_parts(session, Some(&Maintenance::Log(Box::new(request))), receive).await.map_err(explain)?;
+    let end = stream::receive_parts(session, Some(&Maintenance::Log(Box::new(request))), receive).await?;
     let page = serde_json::from_slice(&page).ok().filter(|_| crc32c == end.crc32c);
     page.ok_or_else(|| Error::Data(format!("the log of {} arrived damaged", session.place())))
 }
@@ -86,14 +85,4 @@ pub(crate) async fn group_of(session: &mut Session) -> Result<u64, Error> {
 /// Adds a restore of this many keys to the events of a group.
 pub(crate) async fn announce_restore(session: &mut Session, keys: u64) -> Result<(), Error> {
     fetch(session, LogRequest { restored: Some(keys), ..LogRequest::default() }, |_| ()).await.map(drop)
-}
-
-fn explain(error: Error) -> Error {
-    match error {
-        Error::Refused { place, error } if error.code == ErrorCode::UnknownVerb => Error::Refused {
-            place,
-            error: WireError::new(error.code, "this server is too old for an archive; upgrade it"),
-        },
-        error => error,
-    }
 }

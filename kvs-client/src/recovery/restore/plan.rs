@@ -150,7 +150,7 @@ impl KeyRestore<'_> {
         }
 
         if restored > 0 {
-            // Best effort: a single server, an older server and a token for some databases all refuse it.
+            // Best effort: a single server and a token for some databases both refuse it.
             let _ = announce_restore(&mut self.session, restored).await;
         }
         (object["restored"], object["kept"], object["undo"], object["done"]) =

@@ -6,18 +6,15 @@ use serde::Deserialize;
 
 /// The report of one shard, or the sum of several.
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(default)]
 pub(crate) struct Report {
-    /// The number of all keys that have expired since.
-    expired_keys: u64,
-    /// `None` if the selection has not reached the server, as with a server or an operator of 0.6.0.
-    pub(crate) absent: Option<Absent>,
+    /// `None` if the restore had no selection, or its report is missing.
+    absent: Option<Absent>,
 }
 
 impl Report {
     /// Adds the report of another shard.
     pub(crate) fn add(&mut self, other: Self) {
-        self.expired_keys += other.expired_keys;
         if let Some(other) = other.absent {
             let absent = self.absent.get_or_insert_default();
             absent.expired_keys += other.expired_keys;
@@ -47,11 +44,8 @@ impl Report {
 
     /// The line of the plan about expired keys, if there are any.
     pub(super) fn expiry_line(&self) -> Option<String> {
-        let (count, scope) = match &self.absent {
-            Some(absent) => (absent.expired_keys, "of the selection"),
-            None => (self.expired_keys, "of the whole store"),
-        };
-        (count > 0).then(|| format!("expired since, and not restored: {} {scope}", counted(count, "key")))
+        let count = self.absent.as_ref()?.expired_keys;
+        (count > 0).then(|| format!("expired since, and not restored: {} of the selection", counted(count, "key")))
     }
 }
 
@@ -62,7 +56,7 @@ mod tests {
     #[test]
     fn another_database_is_suggested_only_if_this_one_has_none_of_the_selection() {
         let absent = Some(Absent { expired_keys: 0, other_databases: [3].into() });
-        let report = Report { absent, ..Report::default() };
+        let report = Report { absent };
         assert!(report.explain_lack(false).contains("--db 3"));
         assert!(!report.explain_lack(true).contains("--db"));
     }

@@ -53,19 +53,13 @@ impl KeyRestore<'_> {
         Ok(())
     }
 
-    /// Refuses to spare later writes if the archive or the store can't show them, before the slow part begins.
-    pub(crate) async fn check_later_writes_are_known(&self, is_own_archive: bool) -> Result<(), Error> {
-        if !self.flags.spares_later_writes() {
+    /// Refuses to spare later writes if the archive can't show them, before the slow part begins.
+    pub(crate) fn check_later_writes_are_known(&self, is_own_archive: bool) -> Result<(), Error> {
+        if is_own_archive || !self.flags.spares_later_writes() {
             return Ok(());
         }
-        let cause = if !is_own_archive {
-            "needs the archive that this store writes; check the address and the source"
-        } else if !StoreEndpoint::new(&self.session).has_command(b"object|version").await? {
-            "needs a server that is newer than 0.8.0; upgrade the store"
-        } else {
-            return Ok(());
-        };
-        Err(Error::Data(format!("nothing was restored: keeping the later writes {cause}, {OR_UNDO}")))
+        let cause = "keeping the later writes needs the archive that this store writes";
+        Err(Error::Data(format!("nothing was restored: {cause}; check the address and the source, {OR_UNDO}")))
     }
 
     /// Counts the later writes of the `old` keys, and drops the keys that `--changed-until` does not select or that

@@ -17,7 +17,6 @@ pub(super) struct RedisHelp(BTreeMap<String, Command>);
 struct Command {
     summary: String,
     group: String,
-    /// Older servers report no arguments.
     arguments: Vec<Argument>,
 }
 

@@ -6,14 +6,13 @@
 //! 2026-03-01T12:00:07.123   81.2 ms   12.0 us    4.0 us  800.0 us   80.3 ms  100.0 us          12        3  set ok 7
 //! ```
 //!
-//! `connection` and `request` are the numbers that identify the request in the server's log. Older servers do not
-//! report them.
+//! `connection` and `request` are the numbers that identify the request in the server's log.
 //!
 //! Invariants: text from the server is escaped for the terminal. Unknown fields of a newer server are ignored.
 
 use std::cmp::Reverse;
 
-use kvs_protocol::{ErrorCode, slow};
+use kvs_protocol::slow;
 use serde_json::{Value, json};
 
 use super::causes::{self, Cause, Reports};
@@ -25,8 +24,6 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, print_error, print_info};
 
-/// The section of `info` with the slow log.
-const SECTION: &str = "slowlog";
 /// The fields with a request's durations, in microseconds: the total, then each step in chronological order.
 const TIMES: [&str; 6] = ["tookUs", "queueUs", "indexUs", "logUs", "syncUs", "answerUs"];
 
@@ -76,21 +73,16 @@ async fn print(session: &mut Session, output: Output) -> Result<(), Error> {
     )
 }
 
-/// The report and the slow fsyncs of each member that responds. An older server has only its own slow log.
+/// The report and the slow fsyncs of each member that responds.
 async fn reports(session: &mut Session) -> Result<(Reports, SlowSyncs), Error> {
-    let answers = match session.info(Some(slow::SECTION)).await {
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
-            [(String::new(), json!(session.info(Some(SECTION)).await?.sections.remove(SECTION)))].into()
-        }
-        info => info?.sections.remove(slow::SECTION).unwrap_or_default(),
-    };
+    let answers = session.info(Some(slow::SECTION)).await?.sections.remove(slow::SECTION).unwrap_or_default();
     let mut reports = Reports::new();
     let mut syncs = SlowSyncs::new();
     for (member, answer) in answers {
         syncs.insert(member.clone(), serde_json::from_value(answer["slowSyncs"].clone()).unwrap_or_default());
         match serde_json::from_value(answer) {
             Ok(report) => reports.extend([(member, report)]),
-            Err(_) => print_info(&format!("the list lacks {}, which is away or too old", escape::line(&member))),
+            Err(_) => print_info(&format!("the list lacks {}, which is away", escape::line(&member))),
         }
     }
     Ok((reports, syncs))

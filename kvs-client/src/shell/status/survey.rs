@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_protocol::{ErrorCode, Info};
+use kvs_protocol::Info;
 use serde_json::Value;
 
 use super::format::plain;
@@ -57,11 +57,7 @@ impl Survey {
     }
 }
 
-/// The replication state of a member; empty if the server is not replicated, or is too old to report it.
+/// The replication state of a member; empty if the server is not replicated.
 async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, Error> {
-    match session.info(Some(REPLICATION)).await {
-        Ok(mut info) => Ok(info.sections.remove(REPLICATION).unwrap_or_default()),
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
-        Err(error) => Err(error),
-    }
+    Ok(session.info(Some(REPLICATION)).await?.sections.remove(REPLICATION).unwrap_or_default())
 }

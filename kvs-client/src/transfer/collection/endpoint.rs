@@ -11,7 +11,7 @@ use kvs_protocol::{ErrorCode, WireError};
 use super::kind::Kind;
 use crate::connection::databases;
 use crate::connection::idempotency::Idempotency;
-use crate::connection::redis::{Info, Redis, RedisConnection, Reply};
+use crate::connection::redis::{Redis, RedisConnection, Reply};
 use crate::connection::retry::Retry;
 use crate::connection::session::{Routed, Session};
 use crate::connection::shards::Router;
@@ -140,27 +140,11 @@ async fn send_to(
 pub(crate) struct StoreEndpoint {
     session: Router,
     is_connected: bool,
-    /// Whether the server has reported that it stores collections.
-    has_collections: bool,
-    /// `None` until the store was asked.
-    has_field_times: Option<bool>,
 }
 
 impl StoreEndpoint {
     pub(crate) fn new(session: &Router) -> Self {
-        Self { session: session.another(), is_connected: false, has_collections: false, has_field_times: None }
-    }
-
-    /// Whether the server is recent enough to store collections.
-    pub(crate) async fn has_collections(&mut self) -> Result<bool, Error> {
-        self.has_collections = self.has_collections || self.has_command(b"HSET").await?;
-        Ok(self.has_collections)
-    }
-
-    /// Whether the server has a command. An older one would log a call as unsupported, and so mislead its administrator.
-    pub(crate) async fn has_command(&mut self, name: &[u8]) -> Result<bool, Error> {
-        let described = self.send(0, &[command(&[b"COMMAND", b"INFO", name])]).await?.pop();
-        Ok(matches!(described.and_then(Reply::into_array).as_deref(), Some([Reply::Array(_)])))
+        Self { session: session.another(), is_connected: false }
     }
 
     /// The time of the store, in milliseconds since 1970; `None` if the server does not tell.
@@ -224,14 +208,8 @@ impl Endpoint for StoreEndpoint {
         Ok(replies.into_iter().flatten().collect())
     }
 
-    /// A group announces Redis 7.4 once all its members are recent enough. If only some shards do, the others fail the
-    /// copy, so no time is lost unnoticed.
     async fn has_field_times(&mut self) -> Result<bool, Error> {
-        if self.has_field_times.is_none() {
-            let replies = self.send_to_all(command(&[b"INFO", b"server"])).await?;
-            self.has_field_times = Some(replies.chunks(1).any(|reply| Info::of(reply).version() >= Some((7, 4))));
-        }
-        Ok(self.has_field_times == Some(true))
+        Ok(true)
     }
 
     fn refused(&self, text: &str) -> Error {
@@ -252,7 +230,6 @@ fn units(mut commands: &[Command]) -> Vec<&[Command]> {
 /// The first key of a command that this client builds.
 fn key_of(words: &Command) -> Option<&[u8]> {
     match &words[0][..] {
-        b"COMMAND" => None,
         b"MEMORY" | b"OBJECT" | b"XGROUP" | b"XINFO" => words.get(2).map(Vec::as_slice),
         _ => words.get(1).map(Vec::as_slice),
     }

@@ -6,7 +6,6 @@
 //! Invariants: a key is replaced in one step, or not at all. Each pipeline leaves the same data when it is repeated. A
 //! repeated copy begins with an empty staging key, and an abandoned staging key expires.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 use kvs_protocol::Expiry;
@@ -92,7 +91,7 @@ impl Writer {
 
     /// Makes the staging keys unique. A later copy then does not replace an abandoned one.
     pub(crate) fn use_own_staging_keys(&mut self) {
-        self.staging_id = format!(".{:08x}", RandomState::new().hash_one(()) >> 32);
+        self.staging_id = format!(".{:08x}", getrandom::u32().expect("the kernel has random numbers"));
     }
 
     /// Replaces only the keys that still have these versions. Strings must then go through [`write_strings`](Self::write_strings).
@@ -146,10 +145,6 @@ impl Writer {
         parts: &[(u32, &Part)],
         written: &mut usize,
     ) -> Result<(), Error> {
-        if parts.iter().any(|(_, part)| any_expires(part.kind, &part.elements)) && !endpoint.has_field_times().await? {
-            let cause = "the data has fields that expire, which the store can't keep yet";
-            return Err(Error::Data(format!("{cause}; upgrade and start all its members")));
-        }
         while let Some(&(database, first)) = parts.get(*written) {
             let mut bytes = 0;
             let small = parts[*written..].iter().take(PIPELINE_KEYS).take_while(|(other, part)| {

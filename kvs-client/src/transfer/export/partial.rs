@@ -61,7 +61,7 @@ impl PartialFile {
 
         print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
         self.truncate(state.bytes)?;
-        let cursor = Cursor { database: state.database.unwrap_or(0), is_in_collections: state.collections, page };
+        let cursor = Cursor { database: state.database, is_in_collections: state.collections, page };
         Ok(Some(Written { keys: state.lines, cursor, mark: state.mark, expiring: state.expiring }))
     }
 
@@ -90,7 +90,7 @@ impl PartialFile {
         let bytes = self.file.sync_data().and_then(|()| self.file.stream_position());
         checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
         (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.page));
-        checkpoint.state.database = Some(cursor.database).filter(|database| *database != 0);
+        checkpoint.state.database = cursor.database;
         checkpoint.state.collections = cursor.is_in_collections;
         checkpoint.state.mark = mark;
         checkpoint.state.expiring = expiring;

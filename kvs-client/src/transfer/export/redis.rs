@@ -10,7 +10,7 @@
 use std::time::UNIX_EPOCH;
 
 use kvs_protocol::limits::DATABASES;
-use kvs_protocol::{Entry, ErrorCode, Expiry};
+use kvs_protocol::{Entry, Expiry};
 
 use super::pages::{Page, Pages};
 use super::source::Source;
@@ -166,15 +166,7 @@ impl Target<'_> {
         let (mut found, mut found_collections, mut stored_keys) = (Vec::new(), Vec::new(), 0);
         for route in self.routes.clone() {
             self.redis.select(route.to).await?;
-            // A server without databases must not pass for one whose database is empty.
-            stored_keys += databases::count(self.session, route.from).await.map_err(|error| match error {
-                Error::Refused { place, error } if error.code == ErrorCode::InvalidRequest => Error::Usage(format!(
-                    "nothing was copied: {place} has only database 0, and can't be compared with database {} of \
-                     Redis; name one database, as in redis://HOST:PORT/0",
-                    route.to
-                )),
-                error => error,
-            })?;
+            stored_keys += databases::count(self.session, route.from).await?;
             let (mut scan, mut strings, mut collections) =
                 (KeyScan::new(route.to, self.prefix), ExtraKeys::default(), ExtraKeys::default());
             while let Some(differences) = self.compare_page(&mut scan, route).await? {

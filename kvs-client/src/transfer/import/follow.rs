@@ -285,7 +285,6 @@ impl Follower<'_> {
         // This finds a new database that a store can't hold.
         source.known_routes().await?;
         found.extend(source.lost_keys());
-        found.extend(source.lost_field_times(&self.info).await?);
         found.extend(self.refused_functions.iter().cloned());
         if !source.redis.has_identity() || self.info.writes().and(self.info.field("evicted_keys")).is_none() {
             let text =

@@ -23,9 +23,7 @@ use crate::connection::redis::{Info, KeyScan, Redis, RedisAddress, Reply};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::input::Position;
-use crate::transfer::collection::{
-    Endpoint as _, ExpiryForm, Kind, Reader, StoreEndpoint, Strings, change_field_times,
-};
+use crate::transfer::collection::{ExpiryForm, Kind, Reader, StoreEndpoint, Strings, change_field_times};
 use crate::transfer::held_jobs;
 use crate::transfer::losses::{Finding, accept};
 
@@ -51,8 +49,6 @@ pub(super) struct RedisSource {
     pub(super) total: Option<u64>,
     /// The number of keys that are completely in the queue, or left out.
     copied: u64,
-    /// Whether the store can hold collections.
-    has_collections: bool,
     reader: Reader,
     /// The time of the store at some moment, in milliseconds since 1970.
     store_time: (Instant, u64),
@@ -102,10 +98,6 @@ impl RedisSource {
         writes: Writes,
         flags: &ImportFlags,
     ) -> Result<Self, Error> {
-        let has_collections = store.has_collections().await?;
-        if !store.has_field_times().await? {
-            redis.has_field_times = Some(false);
-        }
         let own_time = || UNIX_EPOCH.elapsed().map_or(0, |now| now.as_millis().try_into().unwrap_or(0));
         let time_ms = store.time_ms().await?.unwrap_or_else(own_time);
         let store_time = (Instant::now(), time_ms);
@@ -113,7 +105,7 @@ impl RedisSource {
         let mut total = 0;
         for &(from, to) in &routes.pairs {
             if to != 0 {
-                // Fail before the first write if the server has only database 0.
+                // Fail before the first write if the token does not permit the database.
                 databases::count(session, to).await?;
             }
             redis.select(from).await?;
@@ -134,7 +126,6 @@ impl RedisSource {
             accepted: flags.redis.accept_loss.clone(),
             follows: flags.redis.follow,
             copied: 0,
-            has_collections,
             reader,
             store_time,
         })
@@ -149,9 +140,8 @@ impl RedisSource {
             self.read_scan(route, KeyScan::new(from, &self.prefix), &queue).await?;
         }
 
-        let info = self.check().await?;
+        self.check().await?;
         found.extend(self.lost_keys());
-        found.extend(self.lost_field_times(&info).await?);
         found.extend(self.reader.shifted_lists().map(|text| (Loss::Writes, text)));
         found.extend(self.writes.loss(&mut self.redis).await?);
 
@@ -180,7 +170,7 @@ impl RedisSource {
         self.read_strings((from, to), strings, queue).await?;
         let mut collections = Vec::new();
         for (key, name) in others {
-            match Kind::named(name.as_bytes()).filter(|_| self.has_collections) {
+            match Kind::named(name.as_bytes()) {
                 Some(kind) => collections.push((key, kind)),
                 None => self.leave_out(from, key, name),
             }
@@ -284,16 +274,8 @@ impl RedisSource {
 
     /// Describes the keys and databases that were left out, and the keys that were evicted.
     pub(super) fn lost_keys(&self) -> Vec<Finding> {
-        let cause =
-            if self.has_collections { "" } else { ", because only strings can be, until the server is upgraded" };
-        let left_out = losses::keys(self.ledgers.values().flat_map(|ledger| &ledger.left_out), cause);
+        let left_out = losses::keys(self.ledgers.values().flat_map(|ledger| &ledger.left_out));
         left_out.into_iter().chain(self.routes.losses()).chain(losses::evicted(&self.redis)).collect()
-    }
-
-    /// Describes the times of fields that an older store can't keep.
-    pub(super) async fn lost_field_times(&mut self, info: &Info) -> Result<Option<Finding>, Error> {
-        let Some(loss) = losses::field_expiry(info, &self.known_routes().await?) else { return Ok(None) };
-        Ok(if self.redis.has_field_times().await? { None } else { Some(loss) })
     }
 
     /// The keys of a database that were left out.

@@ -138,9 +138,6 @@ impl Storer {
         written: &mut usize,
     ) -> Result<(), Error> {
         let routed: Vec<_> = parts.iter().map(|batched| (batched.database.into(), &*batched.part)).collect();
-        if !parts.is_empty() && !self.store.has_collections().await? {
-            return Err(Error::Data("this server stores only strings; upgrade it to import collections".into()));
-        }
         if !parts.is_empty() {
             self.ask_for_shards(session).await?;
         }

@@ -75,8 +75,7 @@ pub(super) async fn run(
     if progress.keys == 0 {
         source.check_choice().await?;
     }
-    let info = source.check().await?;
-    let found = source.lost_field_times(&info).await?.into_iter().chain(source.lost_keys());
-    losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));
+    source.check().await?;
+    losses::accept(&flags.redis.accept_loss, source.lost_keys())?.iter().for_each(|loss| output::print_info(loss));
     progress.report(output)
 }

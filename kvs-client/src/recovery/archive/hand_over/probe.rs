@@ -1,13 +1,11 @@
 //! Waits for the response of a standby, before a hand-over changes anything. The probe takes the way of the hand-over:
 //! a planned one goes through the store and its archiver, and a forced one is written into the archive.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kvs_objects::archive::Directory;
-use kvs_protocol::ErrorCode;
 use kvs_protocol::archive::{LogRequest, Page};
 use kvs_protocol::hand_over::{Probe, ProbeReport, Successor};
 use kvs_protocol::termination::Refusal;
@@ -41,7 +39,7 @@ pub(super) async fn through_store(session: &mut Session, to: Successor, limit: D
                 return Err(Error::NotReady { place: format!("the standby {to}"), causes: cause_of_silence(report) });
             }
         } else if progress.is_halted || archived_at.unwrap_or(began).elapsed() >= limit {
-            let silence = "its archiver does not respond; start it, upgrade it if it runs 0.6.0, or raise --wait";
+            let silence = "its archiver does not respond; start it, or raise --wait";
             return Err(not_archived(session, progress.problem.as_deref().unwrap_or(silence)));
         } else if !has_announced && began.elapsed() >= USUAL_ARCHIVER_TIME && io::stderr().is_terminal() {
             has_announced = true;
@@ -83,17 +81,11 @@ fn begin(to: Successor) -> Probe {
         print_info(&format!("asking the standby {to} whether it can take over"));
     }
     // Each reader of JSON keeps 53 bits.
-    Probe { to, id: RandomState::new().hash_one(Instant::now()) >> 11 }
+    Probe { to, id: getrandom::u64().expect("the kernel has random numbers") >> 11 }
 }
 
 async fn send(session: &mut Session, probe: Probe) -> Result<Page, Error> {
-    match page::fetch(session, LogRequest { probe: Some(probe), ..LogRequest::default() }, |_| ()).await {
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Err(Error::Data(
-            "nothing was changed, because a member runs 0.6.0 or older; upgrade the standby, the members and the archiver"
-                .to_owned(),
-        )),
-        page => page,
-    }
+    page::fetch(session, LogRequest { probe: Some(probe), ..LogRequest::default() }, |_| ()).await
 }
 
 fn not_archived(session: &Session, cause: &str) -> Error {
@@ -103,15 +95,14 @@ fn not_archived(session: &Session, cause: &str) -> Error {
 
 fn cause_of_silence(ProbeReport { probe, standbys, .. }: &ProbeReport) -> String {
     let names: Vec<String> = standbys.iter().map(Successor::to_string).collect();
-    let upgrade = "A standby of 0.6.0 does not respond, so upgrade it first";
     let cause = if standbys.contains(&probe.to) {
         "it has followed this archive, but does not respond; check that it runs and keeps up. On Kubernetes, its \
          condition Following has the cause"
             .to_owned()
     } else if names.is_empty() {
-        format!("this store has no standby; check that it is the right store, and start the standby. {upgrade}")
+        "this store has no standby; check that it is the right store, and start the standby".to_owned()
     } else {
-        format!("only {} followed this store; check the name. {upgrade}", names.join(" and "))
+        format!("only {} followed this store; check the name", names.join(" and "))
     };
     format!("nothing was changed, because {cause}")
 }
