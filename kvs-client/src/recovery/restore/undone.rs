@@ -12,7 +12,6 @@ use kvs_objects::archive::changes::counted;
 use kvs_objects::archive::later::{LaterWrites, Query};
 use kvs_objects::archive::time::{self, Zone};
 use kvs_protocol::archive::MAX_LAG_MS;
-use kvs_protocol::backup_record::to_hex;
 use serde_json::json;
 
 use super::CHANGES_WAIT;
@@ -54,19 +53,13 @@ impl KeyRestore<'_> {
         Ok(())
     }
 
-    /// Refuses to spare later writes if the archive or the store can't show them, before the slow part begins.
-    pub(crate) async fn check_later_writes_are_known(&self, is_own_archive: bool) -> Result<(), Error> {
-        if !self.flags.spares_later_writes() {
+    /// Refuses to spare later writes if the archive can't show them, before the slow part begins.
+    pub(crate) fn check_later_writes_are_known(&self, is_own_archive: bool) -> Result<(), Error> {
+        if is_own_archive || !self.flags.spares_later_writes() {
             return Ok(());
         }
-        let cause = if !is_own_archive {
-            "needs the archive that this store writes; check the address and the source"
-        } else if !StoreEndpoint::new(&self.session).has_command(b"object|version").await? {
-            "needs a server that is newer than 0.8.0; upgrade the store"
-        } else {
-            return Ok(());
-        };
-        Err(Error::Data(format!("nothing was restored: keeping the later writes {cause}, {OR_UNDO}")))
+        let cause = "keeping the later writes needs the archive that this store writes";
+        Err(Error::Data(format!("nothing was restored: {cause}; check the address and the source, {OR_UNDO}")))
     }
 
     /// Counts the later writes of the `old` keys, and drops the keys that `--changed-until` does not select or that
@@ -209,7 +202,7 @@ fn flags(query: &Query, point: &Resolved) -> Vec<String> {
     let prefix = if let [only] = query.selection.prefixes()[..] { only } else { b"" };
     let mut flags = vec![
         "--hex".to_owned(),
-        format!("--prefix={}", to_hex(prefix)),
+        format!("--prefix={}", hex::encode(prefix)),
         format!("--db={}", query.selection.database),
         format!("--since={}", Zone::local().exact(first_change_ms(point))),
         format!("--later-writes={}", json!(query)),
