@@ -4,7 +4,6 @@
 //! take a lock of this module only if their client tracks keys.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
@@ -105,7 +104,7 @@ impl Clients {
     ) -> Arc<Client> {
         let client = Arc::new(Client {
             number,
-            id: RandomState::new().hash_one(number),
+            id: kvs_engine::random_id(),
             addresses,
             began: Instant::now(),
             names: Mutex::default(),

@@ -133,6 +133,7 @@ pub use system::deadline;
 pub use system::log_throttle::LogThrottle;
 #[doc(hidden)]
 pub use system::progress::Progress;
+pub use system::random::random_id;
 #[doc(hidden)]
 pub use system::scheduling::make_thread_patient;
 #[doc(hidden)]

@@ -7,6 +7,7 @@ pub(crate) mod page_cache;
 pub(crate) mod parallel;
 pub(crate) mod prefetch;
 pub(crate) mod progress;
+pub(crate) mod random;
 pub(crate) mod scheduling;
 pub(crate) mod send_queue;
 pub(crate) mod sync;

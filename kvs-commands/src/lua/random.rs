@@ -1,8 +1,6 @@
 //! `math.random` and `math.randomseed`. After `randomseed`, the numbers are those of Redis, which uses `lrand48`.
 //! Without it, each script gets other numbers, because scripts make unique names of them.
 
-use std::hash::{BuildHasher, RandomState};
-
 use mlua::{Error, Lua, MultiValue, Result};
 
 use super::library::{Call, Functions};
@@ -25,7 +23,7 @@ fn seed(call: &Call<'_>) -> Result<MultiValue> {
 /// A number from 0 to below 1.
 fn next_fraction(lua: &Lua) -> f64 {
     const MAX: u64 = (1 << 31) - 1;
-    let state = lua.app_data_ref::<Generator>().map_or_else(|| RandomState::new().hash_one(0), |generator| generator.0);
+    let state = lua.app_data_ref::<Generator>().map_or_else(|| fastrand::u64(..), |generator| generator.0);
     let state = state.wrapping_mul(0x5_DEEC_E66D).wrapping_add(11);
     lua.set_app_data(Generator(state));
     ((state >> 17 & MAX) % MAX) as f64 / MAX as f64

@@ -69,7 +69,7 @@ fn randomkey(host: &dyn Host, args: Args) -> Result<Value> {
         let (keys, next) = host.scan(args.database, b"", cursor, DEFAULT_COUNT)?;
         Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
     };
-    match random_key::near(Cursor::random_number(random_key::number()), read_page) {
+    match random_key::near(Cursor::random_number(fastrand::u64(..)), read_page) {
         // An engine with sorted keys has no random cursors.
         Err(failure) if failure.code == ErrorCode::InvalidRequest => {
             let mut choice = RandomKey::default();

@@ -1,7 +1,6 @@
 //! Holds what the commands of several types share: ranks, scans, random samples and waiting.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -89,17 +88,17 @@ pub(super) fn sample<T>(
     mut read: impl FnMut(Range<u64>) -> kvs_engine::Result<Vec<T>>,
     bytes_of: fn(&T) -> usize,
 ) -> Result<Vec<T>> {
-    let (wanted, seed) = (count.unsigned_abs(), RandomState::new());
+    let wanted = count.unsigned_abs();
     if len == 0 || count >= 0 && wanted >= len {
         return Ok(read(0..len)?);
     }
     let mut distinct = BTreeSet::new();
     // Floyd's algorithm: one random number for each element, and every subset is equally likely.
     for highest in (len.saturating_sub(wanted)..len).take_while(|_| count > 0) {
-        let rank = Some(seed.hash_one(highest) % (highest + 1)).filter(|rank| !distinct.contains(rank));
+        let rank = Some(fastrand::u64(0..=highest)).filter(|rank| !distinct.contains(rank));
         distinct.insert(rank.unwrap_or(highest));
     }
-    let repeated = (0..wanted).take_while(|_| count < 0).map(|turn| seed.hash_one(turn) % len);
+    let repeated = (0..wanted).take_while(|_| count < 0).map(|_| fastrand::u64(0..len));
     let (mut picked, mut bytes) = (Vec::new(), 0);
     // In ascending order, each page is read once.
     for rank in distinct.into_iter().chain(repeated) {

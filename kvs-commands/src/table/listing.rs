@@ -68,7 +68,7 @@ fn randomkey(draft: &mut Draft, args: Args) -> Result<Value> {
         return Ok(choice.into_reply());
     }
 
-    random_key::near(Cursor::random_number(random_key::number()), |cursor| {
+    random_key::near(Cursor::random_number(fastrand::u64(..)), |cursor| {
         let (names, next) = draft.page_of_names(database, cursor, DEFAULT_COUNT)?.unwrap_or_default();
         let mut existing = Vec::new();
         for name in names {

@@ -28,10 +28,6 @@ impl RandomKey {
     }
 }
 
-pub(super) fn number() -> u64 {
-    RandomState::new().hash_one(())
-}
-
 /// One of the first keys of a scan that begins at the cursor `start`, and continues at the beginning after its end. The
 /// gaps between keys differ, so the very first key would favour those behind long gaps.
 pub(super) fn near(start: u64, mut read_page: impl FnMut(u64) -> Result<KeyPage>) -> Result<Value> {

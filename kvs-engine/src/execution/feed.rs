@@ -12,7 +12,6 @@ mod history;
 mod subscriptions;
 
 use std::collections::VecDeque;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
@@ -30,6 +29,7 @@ use crate::execution::write_counts::WriteCounts;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
+use crate::system::random::random_id;
 use crate::system::sync::Lock as _;
 
 /// Receives the events of a feed. The methods run on the threads that commit, so they must not block, and must not call
@@ -236,7 +236,7 @@ impl Feed {
     pub fn start_history(&self) {
         let mut state = self.state.locked();
         let next_index = state.released;
-        let start_id = || format!("{:016x}", RandomState::new().hash_one(std::time::SystemTime::now()));
+        let start_id = || format!("{:016x}", random_id());
         state.history.get_or_insert_with(|| History::new(&start_id(), next_index));
     }
 

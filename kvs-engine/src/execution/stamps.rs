@@ -14,6 +14,7 @@ use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use crate::system::random::random_id;
 use crate::system::sync::Lock as _;
 
 /// The maximum number of records in each of the two generations. Together they take about 6 MB.
@@ -48,7 +49,7 @@ struct Records {
 
 impl Default for Records {
     fn default() -> Self {
-        let first = RandomState::new().hash_one(()) / 2 + 1;
+        let first = random_id() / 2 + 1;
         Self { young: BTreeMap::new(), old: BTreeMap::new(), first, latest: first, has_aged_early: false }
     }
 }

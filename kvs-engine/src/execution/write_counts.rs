@@ -4,10 +4,10 @@
 //!
 //! Invariant: a write is counted before its keys are unlocked. It may be counted several times, or although it fails.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::interface::database::{DATABASES, is_internal, split};
+use crate::system::random::random_id;
 
 /// The counts of one store.
 pub struct WriteCounts {
@@ -17,7 +17,7 @@ pub struct WriteCounts {
 
 impl Default for WriteCounts {
     fn default() -> Self {
-        Self { epoch: AtomicU64::new(random_epoch()), counts: Default::default() }
+        Self { epoch: AtomicU64::new(random_id()), counts: Default::default() }
     }
 }
 
@@ -30,7 +30,7 @@ impl WriteCounts {
 
     /// Call it when the leader changes, because another member may count the next writes.
     pub fn begin_epoch(&self) {
-        self.epoch.store(random_epoch(), Ordering::Relaxed);
+        self.epoch.store(random_id(), Ordering::Relaxed);
     }
 
     /// The count of each database.
@@ -54,10 +54,6 @@ impl WriteCounts {
             bits &= bits - 1;
         }
     }
-}
-
-fn random_epoch() -> u64 {
-    RandomState::new().hash_one(())
 }
 
 /// The databases in which a round has written a key, with one bit for each.

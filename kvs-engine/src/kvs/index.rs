@@ -17,8 +17,6 @@
 mod key_hash;
 mod shard;
 
-use std::hash::{BuildHasher, RandomState};
-
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
@@ -54,12 +52,10 @@ pub(crate) struct Index {
 pub(crate) struct HashKey(pub(crate) [u8; 16]);
 
 impl HashKey {
-    /// Creates a random key. The standard library's hasher takes its keys from the random source of the operating
-    /// system.
+    /// Creates a random key.
     pub(crate) fn random() -> Self {
         let mut key = [0; 16];
-        key[..8].copy_from_slice(&RandomState::new().hash_one(1).to_le_bytes());
-        key[8..].copy_from_slice(&RandomState::new().hash_one(2).to_le_bytes());
+        getrandom::fill(&mut key).expect("the kernel has random numbers");
         Self(key)
     }
 }

@@ -7,7 +7,6 @@
 //! * it has a thread of its own, so that continuous compactions can't starve it;
 //! * it releases a segment that a compaction has replaced. The compaction has verified that segment.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 use super::background::Background;
@@ -89,8 +88,7 @@ impl Scrubber {
         let pause = READ_PAUSE.min(interval.div_f64(2.0 * (reads + 1) as f64));
         let mut places: Vec<_> = segments.into_iter().map(|segment| (segment.slot(), segment.id)).collect();
         // In a fixed order, a server that restarts often would never reach its last segments.
-        let order = RandomState::new();
-        places.sort_by_cached_key(|place| order.hash_one(place));
+        fastrand::shuffle(&mut places);
         let is_skipped = |segment: &Segment| skips_walked && segment.was_walked.load(Ordering::Relaxed);
         for segment in places.into_iter().filter_map(|(slot, id)| self.find(slot, id)).filter(|it| !is_skipped(it)) {
             // A single failed read must not cost a member its data.

@@ -5,11 +5,12 @@
 
 use std::fmt;
 
+use kvs_protocol::release::OLDEST_RELEASE;
+
 /// The level of this member.
 pub(crate) const LEVEL: u32 = 14;
-/// The lowest level of a member that this one works with, and its release.
+/// The lowest level of a member that this one works with: that of [`OLDEST_RELEASE`].
 pub(crate) const OLDEST_LEVEL: u32 = 13;
-const OLDEST_RELEASE: &str = "0.9.0";
 /// The level of a member whose `Hello` reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 

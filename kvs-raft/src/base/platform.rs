@@ -5,7 +5,6 @@
 
 mod runtime;
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -32,7 +31,7 @@ const BACKLOG: u32 = 128;
 
 /// A random number from 1 to 2^53 - 1. Every JSON parser represents numbers in this range exactly.
 pub(crate) fn random() -> u64 {
-    (RandomState::new().hash_one(0) >> 11).max(1)
+    (kvs_engine::random_id() >> 11).max(1)
 }
 
 /// Runs blocking disk I/O on another thread, so that it does not delay heartbeats.

@@ -3,7 +3,6 @@
 //!
 //! Invariant: a flush succeeds only if it was not interrupted between its beginning and the removal of its last key.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -155,7 +154,7 @@ impl Flushes {
 
 impl Lease {
     fn new(flushes: &Arc<Flushes>) -> Self {
-        Self { flushes: Arc::clone(flushes), id: RandomState::new().hash_one(()).cast_signed() }
+        Self { flushes: Arc::clone(flushes), id: kvs_engine::random_id().cast_signed() }
     }
 }
 

@@ -59,8 +59,7 @@ impl Connections {
     /// The numbers of a member begin at a random billion, so that a number from another member hits no client here. They
     /// stay below 2^53, for clients in JavaScript.
     pub(crate) fn of_member() -> Self {
-        let last =
-            (1 + std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0) % 8_000_000) * 1_000_000_000;
+        let last = (1 + kvs_engine::random_id() % 8_000_000) * 1_000_000_000;
         Self { open: Mutex::new(Open { last, ..Open::default() }), ..Self::default() }
     }
 

@@ -2,7 +2,6 @@
 //! confirmations that are not yet committed.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use kvs_commands::Command;
@@ -29,7 +28,7 @@ pub(crate) struct Redelivery {
 impl Redelivery {
     /// `address` is that of this member in its group.
     pub(crate) fn new(holds_by_default: bool, names: Queues, address: Option<&str>) -> Self {
-        let random = u32::try_from(RandomState::new().hash_one(()) >> u32::BITS).expect("32 bits are left");
+        let random = getrandom::u32().expect("the kernel has random numbers");
         let owner = Owner::at(address.unwrap_or_default());
         Self {
             holds_by_default,

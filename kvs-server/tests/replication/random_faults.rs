@@ -4,7 +4,6 @@
 //! The test prints its seed, and `KVS_SEED=N` draws the same faults again. Their timing differs from run to run.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use kvs_testing::Random;
@@ -101,7 +100,7 @@ fn shuffled<T, const N: usize>(random: &mut Random, mut items: [T; N]) -> [T; N]
 
 /// Runs one history. Each pass has every kind of fault once, and every kind of impairment at least once.
 fn run_history(network: Network, passes: usize) {
-    let seed = std::env::var("KVS_SEED").map_or_else(|_| RandomState::new().hash_one(0), |seed| seed.parse().unwrap());
+    let seed = std::env::var("KVS_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
     say(&format!("KVS_SEED={seed} repeats the faults of this history"));
     let random = &mut Random::new(seed);
     let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));

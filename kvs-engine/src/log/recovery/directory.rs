@@ -5,14 +5,13 @@
 //! Invariants: a new log is never created in a directory that may have lost its manifest; a file is never deleted while
 //! a crash could restore a manifest that lists it.
 
-use std::hash::{BuildHasher, RandomState};
-
 use super::orphans::{self, Orphan};
 use crate::error::{Error, Result};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{BACKUP_NAME, FORMAT_VERSION, MAX_NUMBER, id_of};
 use crate::storage::Storage;
+use crate::system::random::random_id;
 
 /// Reads the manifest and checks that its payload kind is `holds`. In a new directory, creates a log without segments.
 pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
@@ -30,8 +29,7 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
         let reason = "holds data of the sled engine; open it with --engine sled, or choose another --data-dir";
         return Err(Error::WrongFolder { folder: storage.path(""), reason: reason.to_owned() });
     }
-    // The hasher's keys come from the random source of the operating system.
-    let log = format!("{:016x}{:016x}", RandomState::new().hash_one(1), RandomState::new().hash_one(2));
+    let log = format!("{:016x}{:016x}", random_id(), random_id());
     let manifest = Manifest { version: FORMAT_VERSION, log, holds, generation: 1, ..Manifest::default() };
     manifest.write(storage)?;
     Ok(manifest)

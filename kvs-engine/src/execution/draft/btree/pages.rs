@@ -5,7 +5,7 @@
 //! lengths may be outdated.
 
 use std::borrow::Cow;
-use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::hash::Hasher as _;
 use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
@@ -15,6 +15,7 @@ use crate::execution::draft::{Draft, Held};
 use crate::pages::head::entry::{Child, Item};
 use crate::pages::head::node::Node;
 use crate::pages::head::{Head, damaged, page_key, trash_record};
+use crate::system::random::random_id;
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(crate) const MAX_INLINE_BYTES: usize = 512;
@@ -43,7 +44,7 @@ impl<'a, 's> Pages<'a, 's> {
     /// can tell it from the change of another leader.
     pub(crate) fn update(&self, head: &mut Head) {
         const LOWEST: u64 = 10u64.pow(16);
-        head.revision = if head.has_nodes() { LOWEST + random() % (9 * LOWEST) } else { head.revision + 1 };
+        head.revision = if head.has_nodes() { LOWEST + random_id() % (9 * LOWEST) } else { head.revision + 1 };
         (head.id, head.next_page) = (self.id, self.next_page);
     }
 
@@ -58,7 +59,7 @@ impl<'a, 's> Pages<'a, 's> {
     /// Gives the collection an id, unless it has one.
     pub(crate) fn ensure_id(&mut self) {
         if self.id == 0 {
-            self.id = copied_id(u128::from(random()) << 64);
+            self.id = copied_id(u128::from(random_id()) << 64);
         }
     }
 
@@ -179,9 +180,5 @@ impl<'a, 's> Pages<'a, 's> {
 
 /// A new id with the same upper half, so that the hashes of names stay valid in a copy.
 pub(crate) fn copied_id(id: u128) -> u128 {
-    id >> 64 << 64 | u128::from(random().max(1))
-}
-
-fn random() -> u64 {
-    RandomState::new().hash_one(0)
+    id >> 64 << 64 | u128::from(random_id().max(1))
 }
