@@ -140,7 +140,6 @@ impl Batch {
     }
 
     /// Makes a transaction abort if one of these keys has been written since its `WATCH`.
-    #[doc(hidden)]
     #[must_use]
     pub fn watching(self, keys: Vec<WatchedKey>) -> Self {
         let stamps = (!keys.is_empty()).then(|| keys.iter().map(|watched| watched.stamp).collect());

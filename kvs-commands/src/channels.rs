@@ -90,14 +90,12 @@ impl Channels {
     }
 
     /// The group of this member; `None` on a single server.
-    #[doc(hidden)]
     #[must_use]
     pub fn group(&self) -> Option<Arc<dyn Group>> {
         self.feed()?.group()
     }
 
     /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
-    #[doc(hidden)]
     pub fn count_subject(&self, subject: &Subject, direction: Direction) {
         if subject.name().starts_with(PREFIX.as_bytes()) {
             match direction {
@@ -105,11 +103,6 @@ impl Channels {
                 Direction::Unsubscribe => self.notifications.listeners.fetch_sub(1, Ordering::SeqCst),
             };
         }
-    }
-
-    /// Delivers one message or keyspace notification.
-    pub fn deliver(&self, event: &Event) {
-        self.deliver_all(std::slice::from_ref(event));
     }
 
     /// Delivers the messages and the keyspace notifications of some requests.
@@ -159,21 +152,18 @@ impl Channels {
     }
 
     /// Whether a text is a value of `notify-keyspace-events`.
-    #[doc(hidden)]
     #[must_use]
     pub fn are_classes(text: &str) -> bool {
         Classes::parse(text.as_bytes()).is_some()
     }
 
     /// Turns on classes of notifications that no client can turn off.
-    #[doc(hidden)]
     pub fn configure_notifications(&self, classes: &str) {
         self.keep_strings();
         self.notifications.configure(Classes::parse(classes.as_bytes()).unwrap_or_default());
     }
 
     /// Restores a `saved` choice of classes, with its version, and passes each later one to `save`.
-    #[doc(hidden)]
     pub fn keep_choice(&self, saved: Option<Choice>, save: impl Fn(&Choice) + Send + Sync + 'static) {
         saved.inspect(|saved| self.notifications.adopt(saved)).inspect(|_| self.keep_strings());
         self.notifications.save.get_or_init(|| Saver(Box::new(save)));
@@ -202,13 +192,11 @@ impl Channels {
     }
 
     /// Tells the clients that cache values to drop them all, because keys have come or gone without events.
-    #[doc(hidden)]
     pub fn invalidate_all(&self) {
         self.tracking.invalidate_all(self);
     }
 
     /// The number of connections that track keys.
-    #[doc(hidden)]
     #[must_use]
     pub fn tracking_clients(&self) -> usize {
         self.tracking.clients()

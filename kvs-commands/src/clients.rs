@@ -34,7 +34,6 @@ pub struct Clients {
     /// The calls of each command.
     pub statistics: Statistics,
     /// The memory that the connections keep between their requests.
-    #[doc(hidden)]
     pub registrations: Arc<Registrations>,
     shards: Option<Arc<Shards>>,
 }
@@ -169,7 +168,6 @@ impl Client {
     }
 
     /// Records the name of the client's token, for `CLIENT LIST`.
-    #[doc(hidden)]
     pub fn set_token_name(&self, name: Option<Arc<str>>) {
         *self.token_name.lock().unwrap_or_else(PoisonError::into_inner) = name;
     }
@@ -201,7 +199,6 @@ impl Client {
     }
 
     /// The pushes about keys that have changed; `None` until the connection is to receive some.
-    #[doc(hidden)]
     #[inline]
     pub fn invalidations(&self) -> Option<&Inbox> {
         self.invalidations.get().map(|inbox| &**inbox)

@@ -140,7 +140,6 @@ impl Command {
     }
 
     /// Whether this is a `WATCH` whose versions come from the leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn asks_for_versions(&self) -> bool {
         self.goes_to_leader && self.row.control == Some(Control::Watch)
@@ -150,7 +149,6 @@ impl Command {
     ///
     /// # Errors
     /// The error of the command.
-    #[doc(hidden)]
     pub fn stamped_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
         watch::read_reply(&unwrap(outcome)?, self.keys().map(Cow::into_owned).collect())
             .ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))
@@ -174,14 +172,12 @@ impl Command {
     }
 
     /// Why the command is tried; `None` unless it waits for elements that only one client gets.
-    #[doc(hidden)]
     #[must_use]
     pub fn attempt_cause(&self) -> Option<AttemptCause> {
         (self.row.is_write() && self.may_block()).then_some(self.cause)
     }
 
     /// The same command, for a further try.
-    #[doc(hidden)]
     #[must_use]
     pub fn retried(&self, cause: AttemptCause) -> Self {
         let mut command = self.clone();
@@ -231,13 +227,6 @@ impl Command {
         };
         let words = [&[row.name.as_bytes()], &self.words()[1..]].concat();
         *self = Self::new(row, self.database, &words);
-    }
-
-    /// For `PUBLISH` and `SPUBLISH`: the number of subscriptions that match the channel.
-    #[must_use]
-    pub fn receivers(&self, channels: &Channels) -> Option<usize> {
-        let publishes = self.row.has(Flag::PubSub);
-        publishes.then(|| channels.receivers(&table::messages::topic_of(self.row.name).listed(self.word(1))))
     }
 
     /// Runs a command that needs no draft.

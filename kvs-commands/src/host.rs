@@ -77,7 +77,6 @@ pub trait Host {
         self.slow_requests().into_iter().map(|entry| (entry, Default::default())).collect()
     }
     /// The name of the token that has sent an entry of the slow log.
-    #[doc(hidden)]
     fn token_name_of_slow_request(&self, _number: u64) -> Option<Arc<str>> {
         None
     }
@@ -89,7 +88,6 @@ pub trait Host {
     }
     /// Lets the running command reply later, through the result; what its function returns is then ignored. `None`
     /// inside a transaction, where it must reply at once.
-    #[doc(hidden)]
     fn defer(&self) -> Option<Completion> {
         None
     }

@@ -34,7 +34,7 @@ pub const SET: &Row = named("set");
 /// The row whose role and label apply to a verb.
 #[inline]
 #[must_use]
-pub fn row_of(verb: &Verb) -> &'static Row {
+pub(crate) fn row_of(verb: &Verb) -> &'static Row {
     let is_conditional = |change: &Change| matches!(change, Change::Update(it) if it.condition != Expected::Anything);
     match verb {
         Verb::Get { .. } => GET,

@@ -29,7 +29,6 @@ mod errors;
 mod events;
 mod flush_step;
 mod geohash;
-#[doc(hidden)]
 pub mod holds;
 mod host;
 mod hyperloglog;
@@ -37,7 +36,6 @@ pub mod json;
 mod label;
 mod libraries;
 pub mod limits;
-#[doc(hidden)]
 pub mod long_runs;
 mod lua;
 mod movable;
@@ -49,7 +47,6 @@ mod replies;
 mod report;
 mod row;
 mod scope;
-#[doc(hidden)]
 pub mod script_refusals;
 mod session;
 mod shards;
@@ -59,7 +56,6 @@ mod table;
 #[cfg(all(test, not(fuzzing)))]
 mod testing;
 #[cfg(fuzzing)]
-#[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
 mod tests;
@@ -70,11 +66,9 @@ mod watch;
 
 pub use batch::Batch;
 pub use channels::{ChannelFigures, Channels, Inbox, Loss, Subscriber};
-#[doc(hidden)]
 pub use client_query::ClientQuery;
 pub use clients::{Client, Clients};
 pub use command::Command;
-#[doc(hidden)]
 pub use depth::{Depth, GroupDepth};
 pub use encoding::to_outcome;
 pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
@@ -84,20 +78,16 @@ pub use label::Label;
 pub use lua::Scripts;
 #[cfg(fuzzing)]
 pub use lua::fuzzing;
-#[doc(hidden)]
 pub use registrations::{Registration, Registrations};
 pub use replies::Format;
-#[doc(hidden)]
 pub use report::{Report, Reporter};
 pub use row::Row;
 pub use scope::Scope;
 pub use session::{Accepted, Request, Session};
-#[doc(hidden)]
 pub use session::{Read, ReadCommand, Reads};
 pub use shards::Shards;
 pub use statistics::{CommandId, Ending, Statistics};
 pub use table::{names, rows};
 pub use value::{Failure, Value};
 pub use wait::Wait;
-#[doc(hidden)]
 pub use watch::WatchedKey;

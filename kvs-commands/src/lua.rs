@@ -61,7 +61,6 @@ pub struct Scripts {
     pub(crate) turns: Turns,
     pub(crate) callees: Callees,
     /// The requests that have run for long.
-    #[doc(hidden)]
     pub long_runs: crate::long_runs::LongRuns,
 }
 
@@ -92,7 +91,6 @@ impl Scripts {
     }
 
     /// An empty cache. `program_limits` apply to commands and transactions too.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_limits(time_limit: Duration, program_limits: ProgramLimits) -> Self {
         Self {
@@ -111,7 +109,6 @@ impl Scripts {
     }
 
     /// Refuses each command, transaction and script whose changes exceed this budget.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_memory_budget(self, budget: MemoryBudget) -> Self {
         Self { memory_budget: Some(budget), ..self }
@@ -123,7 +120,6 @@ impl Scripts {
     }
 
     /// Lets `INFO` describe the server in scripts and transactions.
-    #[doc(hidden)]
     pub fn set_reporter(&self, reporter: impl Reporter + 'static) {
         self.reporter.get_or_init(|| Box::new(reporter));
     }

@@ -14,7 +14,6 @@ use crate::table::messages::NOTE;
 
 impl Batch {
     /// A batch that only publishes a note.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_note(channel: &[u8], payload: &[u8]) -> Self {
         let command = Command::new(NOTE, 0, &[NOTE.name.as_bytes(), channel, payload]);
@@ -22,7 +21,6 @@ impl Batch {
     }
 
     /// A batch that deletes the holds of jobs that have reached their workers. Neighbours of one queue share a command.
-    #[doc(hidden)]
     #[must_use]
     pub fn confirm_holds(receipts: &[Receipt], scripts: Arc<Scripts>) -> Self {
         let delete = |of_queue: &[Receipt]| {
@@ -36,7 +34,6 @@ impl Batch {
     }
 
     /// A batch that reads one [page](crate::holds::Page) of the holds in a database.
-    #[doc(hidden)]
     #[must_use]
     pub fn list_holds(database: u8, cursor: u64, scripts: Arc<Scripts>) -> Self {
         let command = Command::new(LIST_HOLDS, database, &[LIST_HOLDS.name.as_bytes(), cursor.to_string().as_bytes()]);
@@ -44,7 +41,6 @@ impl Batch {
     }
 
     /// A batch that returns or abandons a held job. Its outcome has the job's [fate](crate::holds::Fate).
-    #[doc(hidden)]
     #[must_use]
     pub fn return_hold(Receipt { queue, field }: &Receipt, abandons: bool, scripts: Arc<Scripts>) -> Self {
         let words = [RETURN_HOLD.name.as_bytes(), &queue.name, field.as_bytes(), if abandons { b"1" } else { b"0" }];
@@ -52,7 +48,6 @@ impl Batch {
     }
 
     /// A batch that adds a queue with holds to their index, or removes an [unused](crate::holds::Holds::is_unused) one.
-    #[doc(hidden)]
     #[must_use]
     pub fn index_queue(queue: &Queue, scripts: Arc<Scripts>) -> Self {
         let command = Command::new(INDEX_QUEUE, queue.database, &[INDEX_QUEUE.name.as_bytes(), &queue.name]);

@@ -43,7 +43,6 @@ impl Format {
     }
 
     /// Whether the request is a `WATCH`, whose error must abort the next transaction.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_watch(self) -> bool {
@@ -52,7 +51,6 @@ impl Format {
 
     /// Whether the request begins or ends subscriptions. Unless it fails, [`Inbox::confirm`](crate::Inbox::confirm)
     /// replaces its reply.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_subscription(self) -> bool {
@@ -60,7 +58,6 @@ impl Format {
     }
 
     /// The version of RESP that the connection had when the request was read.
-    #[doc(hidden)]
     #[must_use]
     pub fn version(self) -> Version {
         self.version

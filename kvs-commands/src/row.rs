@@ -462,14 +462,12 @@ impl Row {
     }
 
     /// Whether the command is `PING`.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_heartbeat(&self) -> bool {
         self.is_heartbeat
     }
 
     /// Whether the command adds a job to a list.
-    #[doc(hidden)]
     #[must_use]
     pub const fn pushes_job(&self) -> bool {
         matches!(self.queue_use, Some(QueueUse::Push))

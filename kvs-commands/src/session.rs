@@ -126,7 +126,6 @@ impl Session {
     }
 
     /// Records a command as the connection's latest, for `CLIENT LIST`.
-    #[doc(hidden)]
     #[inline]
     pub fn record(&self, format: Format) {
         self.client.set_command(format.command, self.transaction.as_ref().map(Queue::len));
@@ -180,7 +179,6 @@ impl Session {
 
     /// A batch of the reads at the start of `input`, and the end of each. The caller may answer them without
     /// [`accept`](Self::accept). The batch is empty if the state of the session gives a read another meaning.
-    #[doc(hidden)]
     pub fn leading_reads<'a>(&self, input: &'a [u8]) -> (Reads<'a>, Vec<usize>) {
         let mut reads = Reads::with_room_for_gets();
         let mut ends = Vec::with_capacity(reads::MAX_READS);
@@ -218,17 +216,9 @@ impl Session {
         Some(bytes)
     }
 
-    /// The keys of the GETs at the start of `input`, each with the end of its command. The caller may answer them
-    /// without [`accept`](Self::accept). Yields nothing if the state of the session gives a GET another meaning.
-    #[doc(hidden)]
-    #[inline]
-    pub fn leading_gets<'a>(&self, input: &'a [u8]) -> impl Iterator<Item = (&'a [u8], usize)> + use<'a> {
-        self.leading(input, plain::split_off_get)
-    }
-
-    /// Like [`leading_gets`](Self::leading_gets), for SETEX, or for SET without options or with EX or PX. Also returns
-    /// the format of their replies.
-    #[doc(hidden)]
+    /// The plain sets at the start of `input`, each with the end of its command, and the format of their replies. These
+    /// are SETEX, and SET without options or with EX or PX. The caller may answer them without [`accept`](Self::accept).
+    /// Yields nothing if the state of the session gives them another meaning.
     #[inline]
     pub fn leading_sets<'a>(&self, input: &'a [u8]) -> (impl Iterator<Item = (PlainSet<'a>, usize)> + use<'a>, Format) {
         let command = plain::command_of_set(input);
@@ -250,8 +240,7 @@ impl Session {
         std::iter::from_fn(move || Some((split_off(&mut rest)?, input.len() - rest.len())))
     }
 
-    /// The format of the replies to the [leading GETs](Self::leading_gets).
-    #[doc(hidden)]
+    /// The format of the replies to the GETs among the [leading reads](Self::leading_reads).
     #[must_use]
     pub fn get_format(&self) -> Format {
         self.verb_format(plain::GET)

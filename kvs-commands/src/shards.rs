@@ -67,7 +67,7 @@ impl Shards {
 
     /// The number of requests across slots, by the name of their command.
     #[must_use]
-    pub fn cross_slot_requests(&self) -> BTreeMap<&'static str, u64> {
+    pub(crate) fn cross_slot_requests(&self) -> BTreeMap<&'static str, u64> {
         lock(&self.cross_slot).clone()
     }
 

@@ -45,7 +45,6 @@ impl Wait {
 
     /// Whether the client of a wait has left an element to an older waiter. That one may be gone, so the client must
     /// soon try again, even without a change.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_yield(outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::All(fields) if fields.last() == Some(&Ok(Outcome::Done)))

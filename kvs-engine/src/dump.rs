@@ -72,7 +72,6 @@ pub fn write_lines(engine: &impl Backend, prefix: &[u8], out: &mut dyn Write) ->
 ///
 /// # Errors
 /// As [`scan`](crate::KvsEngine::scan), and errors of `write`.
-#[doc(hidden)]
 pub fn for_each_line<E: From<Error>>(
     engine: &dyn Backend,
     scan: Scan,

@@ -75,68 +75,46 @@ mod testing {
 pub use backend::{Backend, DiskRead, KeyIterator, PlainSet};
 pub use engine::KvsEngine;
 pub use error::{Error, Measure, Result};
-#[doc(hidden)]
 pub use execution::cache;
-#[doc(hidden)]
 pub use execution::draft::{
     CacheUpdate, Change, ChangedKey, Counting, Draft, Effects, Footprint, Held, KeyPage, KnownSource, Listed,
     MemoryBudget, OpenString, Paged, Source, Writing, decimal_sum, version_of,
 };
-#[doc(hidden)]
 pub use execution::expired_fields;
-#[doc(hidden)]
 pub use execution::feed;
-#[doc(hidden)]
 pub use execution::flushes;
-#[doc(hidden)]
 pub use execution::listings::Listing;
-#[doc(hidden)]
 pub use execution::moving;
-#[doc(hidden)]
-pub use execution::program::{Attempt, AttemptCause, Hold, Program, run_within_limits};
-#[doc(hidden)]
+pub use execution::program::{Attempt, AttemptCause, Hold, Program};
 pub use execution::round::{Admission, History, Ran, Round, Work};
-#[doc(hidden)]
 pub use execution::stamps;
-#[doc(hidden)]
 pub use execution::step::{Step, Steps};
 pub use execution::write_counts::{WriteCounts, WrittenDatabases};
 pub use interface::completion::{Complete, Completion};
-#[doc(hidden)]
 pub use interface::database;
-#[doc(hidden)]
 pub use interface::kind::Kind;
-#[doc(hidden)]
 pub use interface::lanes;
 pub use interface::limits;
 pub use interface::limits::Limits;
 pub use interface::operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
-#[doc(hidden)]
 pub use interface::reserve_share::ReserveShare;
 pub use interface::scan::{Cursor, Entry, Page, Scan};
 pub use interface::stats::{NoObserver, Observer, Stats};
 pub use interface::text;
-#[doc(hidden)]
 pub use kvs::record::entry_text;
 pub use kvs::{KvStore, backup, verify};
-#[doc(hidden)]
 pub use kvs::{Presence, TimedChanges};
 pub use memory::MemoryEngine;
 pub use options::{Options, RemoveExpired, SyncPolicy};
-#[doc(hidden)]
 pub use pages::head;
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
 pub use system::clock::Clock;
-#[doc(hidden)]
 pub use system::deadline;
 pub use system::log_throttle::LogThrottle;
-#[doc(hidden)]
 pub use system::progress::Progress;
 pub use system::random::random_id;
-#[doc(hidden)]
 pub use system::scheduling::make_thread_patient;
-#[doc(hidden)]
 pub use system::send_queue::unacknowledged_bytes;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

@@ -74,20 +74,15 @@ pub struct Options {
     pub remove_expired: Option<RemoveExpired>,
     /// Like [`remove_expired`](Self::remove_expired), for the expired fields of hashes. A store with only that hook
     /// leaves them alone.
-    #[doc(hidden)]
     pub replicate_trim: Option<ReplicateTrim>,
     /// The keys that the engine `kvs` may evict; by default none.
-    #[doc(hidden)]
     pub cache: Option<Cache>,
     /// The memory for the parsed pages and the journals of large collections, in bytes; by default 128 MiB.
-    #[doc(hidden)]
     pub node_cache_bytes: Option<usize>,
     /// Whether busy collections log patches instead of whole pages, which needs format 9, and long strings get pages,
     /// which needs format 11; by default they do.
-    #[doc(hidden)]
     pub journals: Option<bool>,
     /// How often a thread of the engine `kvs` verifies all segments; by default never.
-    #[doc(hidden)]
     pub scrub_interval: Option<Duration>,
 }
 

@@ -43,7 +43,6 @@ use std::sync::Arc;
 
 pub use loss::{KeyLoss, Loss, Then};
 use serde::Serialize;
-#[doc(hidden)]
 pub use tail::Tail;
 
 use crate::backend::Backend as _;
@@ -124,7 +123,6 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
 ///
 /// # Errors
 /// As [`plan`], and the errors of `add_tail`.
-#[doc(hidden)]
 pub fn plan_with_tail(dir: &Path, add_tail: &mut dyn FnMut(&mut Tail<'_>) -> Result<()>) -> Result<Plan> {
     plan_from(Arc::new(existing(dir)?), add_tail)
 }
@@ -190,7 +188,6 @@ impl Plan {
     }
 
     /// Whether the repair may lose data. Damage loses no data if newer records have replaced all damaged ones.
-    #[doc(hidden)]
     #[must_use]
     pub fn loses_data(&self) -> bool {
         self.losses.iter().any(Loss::loses_data) || self.further_damage > 0 || self.without_manifest
@@ -216,7 +213,6 @@ impl Plan {
     ///
     /// # Errors
     /// I/O errors, and errors of `write`.
-    #[doc(hidden)]
     pub fn dump(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         self.entries(|entry| if is_of_group(&entry.key) { Ok(()) } else { write(&dump::line_of(&entry)) })?;
         let mut source = self.salvage.source(self.storage.as_ref());

@@ -116,7 +116,6 @@ pub trait Storage: Send + Sync + 'static {
     }
 
     /// The size of the volume, in bytes; 0 if it is unknown.
-    #[doc(hidden)]
     fn volume_bytes(&self) -> u64 {
         0
     }

@@ -63,7 +63,7 @@ pub fn everything(api: &Api, scale: u32, range: &str) -> Result<Asked, Error> {
 
 /// The series selectors in an expression, except those inside `absent` or `absent_over_time`.
 #[must_use]
-pub fn selectors(expression: &str) -> Vec<&str> {
+pub(crate) fn selectors(expression: &str) -> Vec<&str> {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | ':');
     let mut found = Vec::new();
     let mut from = 0;

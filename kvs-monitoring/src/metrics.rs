@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kvs_protocol::metric::Metric;
 
 /// The standard process metrics, which both the server and the operator export.
-pub const PROCESS: [&str; 7] = [
+pub(crate) const PROCESS: [&str; 7] = [
     "process_cpu_seconds_total",
     "process_max_fds",
     "process_open_fds",
@@ -37,7 +37,7 @@ pub fn named_in(expression: &str) -> BTreeSet<&str> {
 
 /// The unknown metric names in an expression. Catalogue metrics, process metrics and `up` are known.
 #[must_use]
-pub fn unknown_in(expression: &str) -> Vec<&str> {
+pub(crate) fn unknown_in(expression: &str) -> Vec<&str> {
     let is_known =
         |name: &str| PROCESS.contains(&name) || ADDED.contains(&name) || all().any(|metric| metric.has_series(name));
     named_in(expression).into_iter().filter(|name| !is_known(name)).collect()
@@ -45,7 +45,7 @@ pub fn unknown_in(expression: &str) -> Vec<&str> {
 
 /// Whether an expression uses a metric.
 #[must_use]
-pub fn uses(expression: &str, metric: &Metric) -> bool {
+pub(crate) fn uses(expression: &str, metric: &Metric) -> bool {
     named_in(expression).iter().any(|name| metric.has_series(name))
 }
 
@@ -54,7 +54,7 @@ pub fn uses(expression: &str, metric: &Metric) -> bool {
 /// # Panics
 /// If the histogram or bucket does not exist. The tests catch such a bug.
 #[must_use]
-pub fn bucket(name: &str, number: u16) -> String {
+pub(crate) fn bucket(name: &str, number: u16) -> String {
     let metric = all().find(|metric| metric.name == name).expect("the histogram is in the catalogue");
     let kvs_protocol::metric::Kind::Histogram { first, factor, count } = metric.kind else {
         panic!("{name} is not a histogram")

@@ -46,7 +46,6 @@ pub fn draw(dashboard: &Dashboard, api: &Api, seconds: u32) -> Result<String, Er
 ///
 /// # Errors
 /// Every [`Error`].
-#[doc(hidden)]
 pub fn draw_part(
     dashboard: &Dashboard,
     api: &Api,

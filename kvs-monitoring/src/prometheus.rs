@@ -96,7 +96,6 @@ impl Prometheus {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    #[doc(hidden)]
     pub fn start_scraping_every(
         interval: Duration,
         directory: &Path,
@@ -226,7 +225,13 @@ impl Api {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Answer`].
-    pub fn query_range(&self, expression: &str, from_s: f64, to_s: f64, step_s: f64) -> Result<Vec<Series>, Error> {
+    pub(crate) fn query_range(
+        &self,
+        expression: &str,
+        from_s: f64,
+        to_s: f64,
+        step_s: f64,
+    ) -> Result<Vec<Series>, Error> {
         let question = encoded(expression);
         self.series(
             expression,

@@ -24,7 +24,7 @@ pub use recorded::{RECORDED, Recorded};
 pub use unit_tests::unit_tests;
 
 /// The path of the runbooks in the repository, in the tarball, and below /usr/share/doc/aryavarth-kvs.
-pub const RUNBOOKS: &str = "docs/runbooks.md";
+pub(crate) const RUNBOOKS: &str = "docs/runbooks.md";
 
 /// The template that replaces `{target}` in alert descriptions. The template prints the pod's name or, for a server
 /// outside Kubernetes, the server's address.
@@ -105,7 +105,7 @@ pub fn company(name: &str) -> BTreeSet<&'static str> {
 /// The relative URL of an alert's runbook. The chart value `monitoring.rules.runbooks` replaces the part before the
 /// fragment.
 #[must_use]
-pub fn runbook(alert: &str) -> String {
+pub(crate) fn runbook(alert: &str) -> String {
     format!("{RUNBOOKS}#{}", alert.to_ascii_lowercase())
 }
 
@@ -139,7 +139,7 @@ pub fn spelled(expression: &str, scale: u32) -> String {
 /// # Panics
 /// If the text is not a duration. The tests catch such a bug.
 #[must_use]
-pub fn duration(text: &str, scale: u32) -> String {
+pub(crate) fn duration(text: &str, scale: u32) -> String {
     if scale == 1 {
         return text.to_owned();
     }

@@ -19,22 +19,16 @@
 //! * The marks of an object of the log are written before it, and the mark of a base after it.
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
-#[doc(hidden)]
 pub mod backlog;
-#[doc(hidden)]
 pub mod bursts;
 mod catalogue;
-#[doc(hidden)]
 pub mod changes;
-#[doc(hidden)]
 pub mod hints;
 mod history;
-#[doc(hidden)]
 pub mod later;
 mod layout;
 mod log;
 mod point;
-#[doc(hidden)]
 pub mod probe;
 mod records;
 mod spans;
@@ -42,14 +36,12 @@ mod spans;
 mod tests;
 pub mod time;
 mod timeline;
-#[doc(hidden)]
 pub mod walk;
 mod write;
 
 pub use catalogue::Catalogue;
 pub use history::{FOUNDING_INDEX, History};
 pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
-#[doc(hidden)]
 pub use log::read_available;
 pub use log::{LogWriter, checksum_of_entry, read_log};
 pub use point::{Flushed, Part, Point};

@@ -7,7 +7,6 @@
 //! Invariants: every call to a service ends within a bounded time. Its error is an [`std::io::Error`] that holds a
 //! [`ServiceError`], or has the kind `NotFound` if an object is missing. No message contains a secret.
 
-#![doc(hidden)]
 #![forbid(unsafe_code)]
 
 pub mod archive;
@@ -18,15 +17,12 @@ mod cloud;
 mod error;
 mod location;
 pub mod origin;
-#[doc(hidden)]
 pub mod selection;
 pub mod shards;
-#[doc(hidden)]
 pub mod shell;
 mod source;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 pub use error::{Cause, InvalidLocation, ServiceError};
 pub use location::{Location, Object};
-#[doc(hidden)]
 pub use source::Source;

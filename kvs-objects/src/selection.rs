@@ -53,14 +53,12 @@ impl Selection {
     }
 
     /// Whether a key has the held jobs of a selected queue, or is the index of such keys.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_holds_in(&self, database: u8, key: &[u8]) -> bool {
         database == self.database && key == HOLD_INDEX || queue_of_held(key).is_some_and(|it| self.has(database, it))
     }
 
     /// A selection that has at least these keys and [their holds](Self::has_holds_in).
-    #[doc(hidden)]
     #[must_use]
     pub fn with_holds(&self) -> Self {
         let mut wider = self.clone();

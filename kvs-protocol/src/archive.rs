@@ -16,7 +16,6 @@ pub const PAGE_FILE: &str = "page";
 /// An archive that ends longer ago is late, in milliseconds. That of an idle store gets an object once a minute.
 pub const MAX_LAG_MS: u64 = 90_000;
 /// The [problem](Progress::problem) of an archive that is halted only until its next base is complete.
-#[doc(hidden)]
 pub const WAITS_FOR_BASE: &str = "it waits for a new base";
 
 /// Asks a member for the entries of its Raft log.
@@ -33,11 +32,9 @@ pub struct LogRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seal: Option<Successor>,
     /// Asks the archiver to pass this probe to a standby. The request holds for a few seconds.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<Probe>,
     /// Tells all members that the client has restored this many keys.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<u64>,
 }
@@ -95,7 +92,6 @@ pub struct Page {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
     /// The probes that clients wait for.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub probes: Vec<Probe>,
     /// The number of keys at `head`.
@@ -224,11 +220,9 @@ pub struct Progress {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub handed_over: Option<HandOver>,
     /// The probes of the last page that the archive has.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub probes: Vec<ProbeReport>,
     /// The archiver's environment variable `HOSTNAME`, which is the name of its pod.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// Suffix of the checksum file. The backup in the directory `monday` has its checksums in `monday.sha256`.
 pub const CHECKSUMS_SUFFIX: &str = ".sha256";
 /// The length of a SHA-256 hash in hexadecimal digits.
-pub const SHA256_DIGITS: usize = 64;
+pub(crate) const SHA256_DIGITS: usize = 64;
 /// Maximum size of a checksum file, in bytes. This is enough for several hundred thousand files.
 pub const MAX_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 

@@ -11,14 +11,12 @@ pub const KEYSPACE: &[u8] = b"\0kvs/shard/\0keyspace";
 /// The start of the channels with the results of forwarded requests. The id of their connection follows.
 pub const RECEIPTS: &[u8] = b"\0kvs/shard/\0receipts/";
 /// The channel of a stored key whose changes in this entry only remove expired fields, or renew a consumer's idle time.
-#[doc(hidden)]
 pub const UPKEEP: &[u8] = b"\0kvs/shard/\0upkeep";
 /// The start of the channels of notes.
 pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
 /// The channel of a [`Flush`](crate::archive::Flush).
 pub const FLUSH_NOTE: &[u8] = b"\0kvs/shard/\0note/flush";
 /// The channel of the number of keys that a client has restored.
-#[doc(hidden)]
 pub const RESTORE_NOTE: &[u8] = b"\0kvs/shard/\0note/restore";
 /// The channel of a [`Progress`](crate::archive::Progress).
 pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
@@ -31,10 +29,8 @@ pub const SEAL_REQUEST: &[u8] = b"\0kvs/shard/\0note/seal-request";
 /// The channel of the [`Successor`](crate::hand_over::Successor) in the entry that seals a store.
 pub const SEAL_NOTE: &[u8] = b"\0kvs/shard/\0note/seal";
 /// The channel of a [`Probe`](crate::hand_over::Probe).
-#[doc(hidden)]
 pub const PROBE_NOTE: &[u8] = b"\0kvs/shard/\0note/probe";
 /// The channel on which a stopping member announces that it waits for the archive.
 pub const STOPPING_NOTE: &[u8] = b"\0kvs/shard/\0note/stopping";
 /// The channel of a note that counts as a change, so that the archiver of an idle store uploads its entry soon.
-#[doc(hidden)]
 pub const UPLOAD_NOTE: &[u8] = b"\0kvs/shard/\0note/upload";

@@ -78,7 +78,6 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     }
 
     /// Chooses the shard of later requests about all keys that name none.
-    #[doc(hidden)]
     pub const fn select_shard(&mut self, shard: Option<u32>) {
         self.shard = shard;
     }

@@ -20,7 +20,6 @@ pub const PEER_PORT: u16 = 4001;
 pub const ADMIN_PORT: u16 = 9090;
 /// The environment variable with which the operator keeps a server from opening its data. It is set in the pod that
 /// restores a store with several members, which would otherwise serve alone until it is replaced.
-#[doc(hidden)]
 pub const AWAIT_MEMBERS_VARIABLE: &str = "KVS_AWAIT_MEMBERS";
 
 /// The settings of a configuration file. Flags and `KVS_*` environment variables override them.

@@ -9,7 +9,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// Initial size of a buffer, in bytes: large enough for many requests, and small enough for 10,000 idle connections.
-pub const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
+pub(crate) const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
 /// Maximum size that a buffer keeps between lines, in bytes. A buffer that grew larger for a long line shrinks
 /// afterwards.
 const KEPT_BUFFER_BYTES: usize = 64 * 1024;
@@ -141,18 +141,6 @@ impl FrameBuffer {
     /// memory pressure.
     pub fn shrink_fully(&mut self) {
         self.shrink_above(INITIAL_BUFFER_BYTES);
-    }
-
-    /// An alias of [`shrink`](Self::shrink).
-    #[doc(hidden)]
-    pub fn give_back(&mut self) {
-        self.shrink();
-    }
-
-    /// An alias of [`shrink_fully`](Self::shrink_fully).
-    #[doc(hidden)]
-    pub fn give_all_back(&mut self) {
-        self.shrink_fully();
     }
 
     fn shrink_above(&mut self, max_bytes: usize) {

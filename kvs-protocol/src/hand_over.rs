@@ -25,7 +25,6 @@ pub struct HandOver {
 }
 
 /// Asks a standby whether it can take over. A hand-over changes nothing until the standby has responded.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
     /// The standby.
@@ -35,7 +34,6 @@ pub struct Probe {
 }
 
 /// What an archive shows about a [`Probe`] that it has.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProbeReport {

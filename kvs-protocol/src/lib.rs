@@ -21,11 +21,9 @@
 //! PROTOCOL.md at the top of the repository has examples of the whole protocol. Tests run these examples against the
 //! server.
 
-#[doc(hidden)]
 pub mod archive;
 pub mod backup_record;
 pub mod certificate;
-#[doc(hidden)]
 pub mod channels;
 mod client;
 pub mod compact;
@@ -33,37 +31,26 @@ pub mod config;
 #[cfg(feature = "tls")]
 mod connect;
 mod error_code;
-#[doc(hidden)]
 pub mod events;
 mod frame;
-#[doc(hidden)]
 pub mod group_view;
-#[doc(hidden)]
 pub mod hand_over;
 mod id;
-#[doc(hidden)]
 pub mod kubernetes;
 pub mod limits;
 pub mod metric;
-#[doc(hidden)]
 pub mod name_service;
 pub mod names;
 mod pattern;
-#[doc(hidden)]
 pub mod queues;
-#[doc(hidden)]
 pub mod refusal;
 pub mod release;
 mod request;
 pub mod resp;
 mod response;
-#[doc(hidden)]
 pub mod secrets;
-#[doc(hidden)]
 pub mod shards;
-#[doc(hidden)]
 pub mod slow;
-#[doc(hidden)]
 pub mod status;
 pub mod termination;
 mod text;
@@ -75,7 +62,7 @@ pub use client::{Client, ClientError, RequestSender, ResponseReceiver};
 #[cfg(feature = "tls")]
 pub use connect::{ClientTls, ConnectOptions, Stream, TlsError};
 pub use error_code::ErrorCode;
-pub use frame::{FrameBuffer, FrameTooLarge, INITIAL_BUFFER_BYTES};
+pub use frame::{FrameBuffer, FrameTooLarge};
 pub use id::RequestId;
 pub use request::{Action, BatchInput, Change, Condition, Expected, Expiry, Request, Token, Update, Verb, VerbName};
 pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, Page, Response, TimeLeft, WireError};

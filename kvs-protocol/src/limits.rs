@@ -31,7 +31,7 @@ pub const BACKUP_PART_BYTES: usize = 48 * 1024;
 /// values can't overflow.
 pub const MAX_TIME_MS: u64 = 1 << 53;
 /// Maximum length of a string request id, in bytes. This is enough for a UUID with a prefix.
-pub const MAX_ID_BYTES: usize = 64;
+pub(crate) const MAX_ID_BYTES: usize = 64;
 
 /// The maximum factor by which JSON escaping grows a string. For example, one byte can become the six bytes `\u0001`.
 const ESCAPE_GROWTH: usize = 6;

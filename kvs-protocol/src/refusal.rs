@@ -18,8 +18,6 @@ pub enum Refusal {
     ReadOnly,
     /// A JSON request about all keys names no shard.
     NeedsShard,
-    /// The server's version has only database 0.
-    NoDatabases,
     /// The role of the token does not permit the request.
     Role,
     /// The token may not flush.
@@ -67,7 +65,6 @@ impl Refusal {
                 "this store has several shards, and the request would cover only one of them; upgrade kvs-client, or \
                  send the request to each shard, with its number in the field `shard`"
             }
-            Self::NoDatabases => "unknown field `db`",
             Self::Role => "the role ",
             Self::Flush => "this token may not flush; remove single keys, or use another token",
             Self::Database => "this token is limited to the databases ",
@@ -91,7 +88,6 @@ mod tests {
         "READONLY this store was handed over to orders-west; connect to that store",
         "this store has several shards, and the request would cover only one of them; upgrade kvs-client, or send the \
          request to each shard, with its number in the field `shard`",
-        "unknown field `db`",
         "the role `read` does not permit `set`; use a token with the role `write`",
         "this token may not flush; remove single keys, or use another token",
         "this token is limited to the databases [1, 2]; select one of them, or use another token",

@@ -12,15 +12,11 @@ mod frame;
 mod inline;
 mod splitter;
 mod version;
-#[doc(hidden)]
 pub mod write;
 
 pub use crate::pattern::{MAX_PATTERN_BYTES, Matcher, Pattern};
 pub use frame::{MAX_ARGUMENTS, ProtocolError};
-#[doc(hidden)]
 pub use frame::{Words, peek_command};
-#[doc(hidden)]
 pub use inline::begins_inline;
-#[doc(hidden)]
 pub use splitter::Splitter;
 pub use version::Version;

@@ -73,15 +73,12 @@ pub struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby: Option<hand_over::Following>,
     /// The queues that the settings name.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<Queue>,
     /// The names in the setting `redeliver`, and those of the other queues that have had holds; `None` without any.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redeliver: Option<Vec<Redelivered>>,
     /// The latest elections, flushes, restores and full volumes, oldest first.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
     /// The further statistics, which depend on the engine.
@@ -100,7 +97,6 @@ pub struct Volume {
 }
 
 /// A key that the setting `queues` names.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Queue {
@@ -116,7 +112,6 @@ pub struct Queue {
 }
 
 /// A key or a prefix whose popped jobs are held.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Redelivered {
@@ -132,7 +127,6 @@ pub struct Redelivered {
 }
 
 /// Counts the jobs that were popped, but not confirmed.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HeldJobs {
@@ -228,11 +222,9 @@ pub struct Member {
     /// How many log entries it lacks. Only the leader reports this.
     pub missing_entries: Option<u64>,
     /// How many committed entries it lacks, by the leader's latest report. Every member with a leader reports this.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
     /// The address at which clients reach it; `None` while it does not respond.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_address: Option<String>,
 }

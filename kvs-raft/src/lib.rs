@@ -108,29 +108,18 @@ mod simulation;
 mod storage;
 mod subscribers;
 
-#[doc(hidden)]
 pub use archive::key::{KeyChange, KeyFilter};
-#[doc(hidden)]
 pub use archive::replay::{Replay, Replayed};
-#[doc(hidden)]
 pub use archive::stopped::StoppedLog;
-#[doc(hidden)]
 pub use group::health::Health;
-#[doc(hidden)]
 pub use group::recover::found_at_next_start;
-#[doc(hidden)]
 pub use group::recover::has_found_damage;
 pub use group::recover::leave_at_next_start;
-#[doc(hidden)]
 pub use group::repair::MemberRepair;
 pub use group::status::{MemberStatus, Role, Status};
 pub use member::Group;
-#[doc(hidden)]
 pub use ownership::{ShardSettings, Wanted};
 pub use replicated::ReplicatedStore;
-#[doc(hidden)]
 pub use requests::work::ReadProgram;
-#[doc(hidden)]
 pub use storage::source::record_replaced;
-#[doc(hidden)]
 pub use storage::verify::verify_member;

@@ -76,45 +76,16 @@ impl ReplicatedStore {
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
     pub fn open(directory: &Path, options: Options, group: Group) -> Result<Self> {
-        Self::open_with_round_trip(directory, options, group, DEFAULT_ROUND_TRIP)
-    }
-
-    /// Like [`open`](Self::open), with timeouts for another round trip between members than 50 ms.
-    ///
-    /// # Errors
-    /// As [`open`](Self::open).
-    pub fn open_with_round_trip(
-        directory: &Path,
-        options: Options,
-        group: Group,
-        round_trip: Duration,
-    ) -> Result<Self> {
         let refuse: ReadProgram = Arc::new(|_| Err("this member runs only operations".to_owned()));
-        Self::open_in_domain(directory, options, group, round_trip, None, refuse)
+        Self::open_shard(directory, options, group, DEFAULT_ROUND_TRIP, None, refuse, ShardSettings::default())
     }
 
-    /// Like [`open_with_round_trip`](Self::open_with_round_trip). The members are looked up in `domain`, in place of
-    /// the domain in their addresses. As the leader, this member reads forwarded programs with `read_program`.
+    /// Like [`open`](Self::open), with all settings of a server. The timeouts follow `round_trip`. The members are looked
+    /// up in `domain`, in place of the domain in their addresses. As the leader, this member reads forwarded programs
+    /// with `read_program`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
-    pub fn open_in_domain(
-        directory: &Path,
-        options: Options,
-        group: Group,
-        round_trip: Duration,
-        domain: Option<String>,
-        read_program: ReadProgram,
-    ) -> Result<Self> {
-        Self::open_shard(directory, options, group, round_trip, domain, read_program, ShardSettings::default())
-    }
-
-    /// Like [`open_in_domain`](Self::open_in_domain), for a group that is a shard of a store.
-    ///
-    /// # Errors
-    /// As [`open`](Self::open).
-    #[doc(hidden)]
     pub fn open_shard(
         directory: &Path,
         options: Options,
@@ -156,62 +127,53 @@ impl ReplicatedStore {
     }
 
     /// Whether this member can serve, and what it measures of the other members.
-    #[doc(hidden)]
     #[must_use]
     pub fn health(&self) -> Health {
         Health::of(&self.shared.node)
     }
 
     /// The facts about the group on which the server bases its decisions.
-    #[doc(hidden)]
     #[must_use]
     pub fn view(&self) -> GroupView {
         crate::group::view::view(&self.shared.node)
     }
 
     /// The field `replication` of `/status`.
-    #[doc(hidden)]
     #[must_use]
     pub fn report(&self) -> kvs_protocol::status::Replication {
         crate::group::health::report(&self.shared.node)
     }
 
     /// The state of this member's shard, now and after each change.
-    #[doc(hidden)]
     #[must_use]
     pub fn shard_status(&self) -> watch::Receiver<shards::Status> {
         self.shared.frontend.store.ownership.subscribe()
     }
 
     /// Replaces [`ShardSettings::wanted`].
-    #[doc(hidden)]
     pub fn want_shards(&self, wanted: Option<Wanted>) {
         self.shared.frontend.store.want_shards(wanted);
     }
 
     /// Declares that the store has an archive, so that the member keeps its log and reports an empty archive until the
     /// archiver has reported.
-    #[doc(hidden)]
     pub fn expect_archive(&self) {
         self.shared.frontend.store.notes.expect_archive();
     }
 
     /// The index and the time of the last applied entry that may have changed a key.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_change(&self) -> Option<(u64, u64)> {
         self.shared.frontend.store.last_change.get()
     }
 
     /// The addresses of the members that have announced their shutdown in the last seconds.
-    #[doc(hidden)]
     #[must_use]
     pub fn stopping_members(&self) -> Vec<String> {
         self.shared.frontend.store.notes.stopping_members(self.shared.node.own.clock.now())
     }
 
     /// The flushes and restores that this process has applied, and the restore with which the group began.
-    #[doc(hidden)]
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
         let store = &self.shared.frontend.store;
@@ -225,7 +187,6 @@ impl ReplicatedStore {
     }
 
     /// Names the address on which the server listens, so that the other members can send the archiver there.
-    #[doc(hidden)]
     pub fn set_client_address(&self, listener: std::net::SocketAddr) {
         self.shared.node.own.set_client_address(listener);
     }
@@ -234,7 +195,6 @@ impl ReplicatedStore {
     ///
     /// # Errors
     /// [`Error::NoLeader`], the errors of the log, and those of `send`.
-    #[doc(hidden)]
     pub fn read_log(
         &self,
         after: Option<&EntryName>,

@@ -47,14 +47,12 @@ impl CommandLine {
     }
 
     /// Runs `man` or `completion`, or returns `None` if the arguments of this process ask for something else.
-    #[doc(hidden)]
     pub fn print_manual() -> Option<io::Result<()>> {
         manual::run(Self::with_manual(), &Self::matches().ok()?, &mut io::stdout())
     }
 
     /// Runs `history`, or returns `None` if the arguments of this process ask for something else.
     #[cfg(feature = "replication")]
-    #[doc(hidden)]
     pub fn print_history() -> Option<Result<commands::Verdict, crate::error::ServerError>> {
         let history = History::from_arg_matches(Self::matches().ok()?.subcommand_matches("history")?).ok()?;
         Some(history.run(&mut io::BufWriter::new(io::stdout().lock())))

@@ -44,11 +44,11 @@ use swap::MEMBER_FILE;
 
 /// A data directory and the engine that opens it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataDir {
+pub(crate) struct DataDir {
     /// The directory; it may not exist yet.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The engine.
-    pub engine: EngineName,
+    pub(crate) engine: EngineName,
 }
 
 impl DataDir {
@@ -57,7 +57,7 @@ impl DataDir {
     /// # Errors
     /// * [`ServerError::Configuration`] if data of both engines exists and the settings do not select an engine;
     /// * [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`] and [`ServerError::Io`].
-    pub fn choose(settings: &Settings) -> Result<Self, ServerError> {
+    pub(crate) fn choose(settings: &Settings) -> Result<Self, ServerError> {
         let directory = Self::locate(settings)?;
         // A member of a replicated store must not be opened without replication. Its directory could lack the group's
         // newest writes, and new writes to it would never reach the group.
@@ -103,7 +103,7 @@ impl DataDir {
     ///
     /// # Errors
     /// [`ServerError::Io`].
-    pub fn holds_data(&self) -> Result<bool, ServerError> {
+    pub(crate) fn holds_data(&self) -> Result<bool, ServerError> {
         Ok(engine_of(&self.path)?.is_some())
     }
 

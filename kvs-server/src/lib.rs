@@ -58,16 +58,11 @@ mod waiting;
 
 pub use command_line::{CommandLine, one_line};
 pub use commands::{Command, Verdict};
-pub use data_dir::DataDir;
-pub use data_dir::identity::{IDENTITY_NAME, Identity};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
 pub use listener::descriptors::raise_limit;
 pub use logging::{WrittenLog, for_commands as logging_for_commands, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};
-#[doc(hidden)]
-pub use process_memory::memory_limit;
 pub use server::core_dumps::keep_secrets_out_of_core_dumps;
-#[doc(hidden)]
 pub use server::first_process::exit_on_signals;
 pub use server::reload::Source;
 pub use server::{Server, run};

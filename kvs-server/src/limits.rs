@@ -14,21 +14,21 @@ pub const MAX_CONNECTIONS: usize = 10_000;
 /// applies only while another client waits for a connection slot.
 pub const SILENT_DEADLINE: Duration = Duration::from_secs(1);
 /// How often the listener checks for an expired [`SILENT_DEADLINE`] while a client waits for a slot.
-pub const PLACE_RETRY: Duration = Duration::from_millis(50);
+pub(crate) const PLACE_RETRY: Duration = Duration::from_millis(50);
 /// Maximum number of clients that wait in the system's backlog until the server accepts them. The system may allow
 /// fewer.
-pub const LISTEN_BACKLOG: u32 = 4096;
+pub(crate) const LISTEN_BACKLOG: u32 = 4096;
 /// Size of the kernel's send buffer for one client, in bytes. The kernel doubles this value for its own bookkeeping. By
 /// default, the kernel would keep several megabytes for each client that reads nothing, and a few hundred such clients
 /// would use all memory of the machine.
-pub const SEND_BUFFER_BYTES: u32 = 128 * 1024;
+pub(crate) const SEND_BUFFER_BYTES: u32 = 128 * 1024;
 /// If the send buffer holds more unsent bytes than this, the socket accepts no more responses (`TCP_NOTSENT_LOWAT`). By
 /// default, the kernel would keep six times as much for a client that reads nothing.
-pub const UNSENT_BYTES: u32 = 32 * 1024;
+pub(crate) const UNSENT_BYTES: u32 = 32 * 1024;
 /// Size of the kernel's receive buffer for one client, in bytes. The kernel doubles this value for its own bookkeeping.
 /// By default, the kernel keeps megabytes for each client that has once sent data quickly. This memory is outside of
 /// the server's own limits, but counts as memory of the pod.
-pub const RECEIVE_BUFFER_BYTES: u32 = 128 * 1024;
+pub(crate) const RECEIVE_BUFFER_BYTES: u32 = 128 * 1024;
 /// Maximum number of admin connections: enough for Prometheus, the probes and a few users.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
 /// Maximum number of pending requests per connection. This many requests keep the thread pool and the engine busy, and
@@ -54,18 +54,18 @@ pub const UNREAD_SHARE: usize = 4;
 /// After a connection has written this many bytes of values, it yields its thread to other connections. The value that
 /// crosses this limit is still sent. Reading, encoding and sending this many bytes blocks the thread's other clients
 /// for a few hundred microseconds.
-pub const TURN_BYTES: usize = 128 * 1024;
+pub(crate) const TURN_BYTES: usize = 128 * 1024;
 /// Time after which a connection or a job yields its thread. [`TURN_BYTES`] alone is not enough, because empty lines
 /// and requests such as `exists` take time without producing values. A running request is never interrupted. A whole
 /// pipeline of `set` requests fits into this time, so those requests can share one fsync.
-pub const TURN_TIME: Duration = Duration::from_millis(10);
+pub(crate) const TURN_TIME: Duration = Duration::from_millis(10);
 /// The next part of a backup or a watch waits while the connection has more bytes of unread output than this.
-pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
+pub(crate) const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 /// Maximum number of backup parts that are queued between the thread that reads the store and the connection. Each part
 /// has at most 48 KiB.
-pub const STREAM_PARTS: usize = 4;
+pub(crate) const STREAM_PARTS: usize = 4;
 /// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
-pub const MAX_BACKUPS: usize = 1;
+pub(crate) const MAX_BACKUPS: usize = 1;
 /// Maximum number of concurrent requests for the Raft log. Each one needs a thread.
 pub(crate) const MAX_LOG_READERS: usize = 4;
 /// A second `clear` waits for a running `clear` if it arrives within this time after the running one began. Parallel
@@ -77,7 +77,7 @@ pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
 /// The number of threads for requests that scan the store (`scan`, `count`, `clear`). Unlike the pool's threads and the
 /// socket threads, these threads may wait for the disk. With two threads, one long scan does not delay all other scans.
-pub const SLOW_THREADS: u32 = 2;
+pub(crate) const SLOW_THREADS: u32 = 2;
 /// The number of threads that wait for records which are not in the page cache. Each waits for a batch of reads. With
 /// more threads, the batches stay small, and a read costs more CPU time.
 pub(crate) const DISK_THREADS: u32 = 6;
@@ -86,10 +86,10 @@ pub(crate) const DISK_THREADS: u32 = 6;
 pub(crate) const MAX_PAGE_WAITS: u8 = 16;
 /// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
 /// fail with the error `busy`.
-pub const SLOW_QUEUE_JOBS: usize = 1024;
+pub(crate) const SLOW_QUEUE_JOBS: usize = 1024;
 /// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The server matches the keys against
 /// the pattern while it encodes the response. Matching takes one step per byte, so this limit bounds its time.
-pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
+pub(crate) const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
 /// Maximum size of the result of the RESP command KEYS, in bytes. It is that of any reply.
 pub const KEYS_BYTES: usize = kvs_commands::limits::KEYS_BYTES;
 /// Maximum total size of the keys that a connection watches for its next transaction, in bytes. This is enough for one
@@ -102,17 +102,17 @@ pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(300);
 pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// Memory that a connection may use without a reservation, in bytes. Idle connections and those with small requests
 /// stay below this allowance.
-pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
+pub(crate) const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
 /// While the memory pool is full, this limit applies to each connection's pending requests, queued values and unread
 /// responses. About 30 small requests fit, and their responses share one write to the socket. If each response
 /// needed its own write, 200 stalled readers would occupy a CPU core.
 pub(crate) const FULL_POOL_BATCH_BYTES: usize = CONNECTION_ALLOWANCE_BYTES / 2;
 /// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
 /// flight*. The value is a quarter of a small pod's memory.
-pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
+pub(crate) const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
 /// Reservations up to this size, in bytes, may fill the memory pool to `1.25 * limits.inFlightBytes`. Small requests
 /// therefore run even if a few stalled readers have exhausted the pool.
-pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
+pub(crate) const SMALL_SHARE_BYTES: usize = 64 * 1024;
 /// `limits.inFlightBytes` must be large enough for this many requests of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
 
@@ -128,7 +128,7 @@ pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 /// * the memory pool is nearly full, and the client uses memory from the pool. The server then adds up to 2 s.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// While memory is short, how often a connection with unread responses checks how full the memory pool is.
-pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
+pub(crate) const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
 /// While the memory pool is full, a subscriber that reads nothing for this long is disconnected.
 pub(crate) const STALLED_SUBSCRIBER: Duration = Duration::from_secs(3);
 /// A subscriber's output gets this many bytes of messages at once. They fit into [`CONNECTION_ALLOWANCE_BYTES`].
@@ -137,10 +137,10 @@ pub(crate) const MESSAGE_OUTPUT_BYTES: usize = 8 * 1024;
 pub(crate) const EVICTION_DEADLINE: Duration = Duration::from_secs(10);
 /// Minimum transfer rate for large requests and responses, in bytes per second. Without a minimum, a slow client could
 /// occupy memory forever.
-pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
+pub(crate) const SLOWEST_RATE_BYTES: usize = 256 * 1024;
 /// A client that sends no request for this long is disconnected. Zero disables the limit. Zero is the default, because
 /// connection pools keep idle connections and fail when they use a closed one.
-pub const IDLE_DEADLINE: Duration = Duration::ZERO;
+pub(crate) const IDLE_DEADLINE: Duration = Duration::ZERO;
 /// The timer duration that is used if the idle limit is disabled. Tokio's timers have a maximum of two years.
 pub(crate) const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// At the connection limit, the server may disconnect a client that has been idle this long, to admit a new client.
@@ -149,45 +149,45 @@ pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
 /// and NAT gateways.
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(120);
 /// TCP keepalive: the time between two probes.
-pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
+pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 /// TCP keepalive: the number of failed probes after which the connection is closed. A dead peer is found after 3
 /// minutes.
-pub const KEEPALIVE_PROBES: u32 = 3;
+pub(crate) const KEEPALIVE_PROBES: u32 = 3;
 /// How long a connection waits for memory from the memory pool before it gets the error `busy`.
-pub const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
+pub(crate) const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
 /// Replaces [`IN_FLIGHT_DEADLINE`] for the input of a Redis client, because its library does not retry. The wait
 /// outlasts [`UNTAKEN_DEADLINE`], after which stalled readers have lost their memory.
 pub(crate) const RESP_MEMORY_DEADLINE: Duration = Duration::from_secs(60);
 /// How often a connection retries to reserve memory until [`IN_FLIGHT_DEADLINE`].
-pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
+pub(crate) const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
 /// How long a connection waits for room in the thread pool's queue before its requests fail with the error `busy`. An
 /// immediate error would not reduce the load: clients retry at once, and a refusal costs as much as running the
 /// request.
-pub const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
+pub(crate) const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
 /// How often a connection retries to queue its job until [`QUEUE_DEADLINE`]. A full queue drains in about this time.
-pub const QUEUE_RETRY: Duration = Duration::from_millis(50);
+pub(crate) const QUEUE_RETRY: Duration = Duration::from_millis(50);
 /// How long the server reads from a connection after its last response. Closing a socket with unread input would reset
 /// the connection, and the client could lose that response.
-pub const LINGER_DEADLINE: Duration = Duration::from_millis(500);
+pub(crate) const LINGER_DEADLINE: Duration = Duration::from_millis(500);
 /// Maximum input that is discarded during [`LINGER_DEADLINE`], in bytes.
-pub const LINGER_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const LINGER_BYTES: usize = 16 * 1024 * 1024;
 
 /// The first delay after a failed `accept`, for example because all file descriptors are in use. The delay doubles
 /// after each failure, up to `ACCEPT_RETRY_LAST`.
-pub const ACCEPT_RETRY_FIRST: Duration = Duration::from_millis(10);
+pub(crate) const ACCEPT_RETRY_FIRST: Duration = Duration::from_millis(10);
 /// The maximum delay after a failed `accept`. After the cause is gone, a new client is served within twice this time,
 /// because the listen backlog is served first.
-pub const ACCEPT_RETRY_LAST: Duration = Duration::from_millis(500);
+pub(crate) const ACCEPT_RETRY_LAST: Duration = Duration::from_millis(500);
 
 /// How long a shutdown waits for pending requests. Kubernetes' grace period of 30 s must also cover closing the engine.
-pub const DRAIN_DEADLINE: Duration = Duration::from_secs(15);
+pub(crate) const DRAIN_DEADLINE: Duration = Duration::from_secs(15);
 /// How long a shutdown waits for threads that are still in a system call.
-pub const RUNTIME_END_DEADLINE: Duration = Duration::from_secs(1);
+pub(crate) const RUNTIME_END_DEADLINE: Duration = Duration::from_secs(1);
 /// How long a server may take to send its last responses after its engine has failed. The server must exit within a
 /// second.
 pub const FATAL_DRAIN_DEADLINE: Duration = Duration::from_millis(300);
 /// How often the server checks whether the engine has failed, in case no request reports the failure.
-pub const FATAL_CHECK: Duration = Duration::from_millis(200);
+pub(crate) const FATAL_CHECK: Duration = Duration::from_millis(200);
 
 /// How often the engine `kvs` verifies all its data. A second member is unlikely to be damaged within this time.
 pub(crate) const SCRUB_INTERVAL: Duration = Duration::from_hours(24);
@@ -208,12 +208,12 @@ pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 /// an incomplete message for each connection, outside of all other limits.
 pub const TLS_UNREAD_BYTES: usize = 24 * 1024;
 /// Maximum size of the encrypted responses that wait for a connection's socket, in bytes. This is one TLS record.
-pub const TLS_BUFFER_BYTES: usize = 16 * 1024;
+pub(crate) const TLS_BUFFER_BYTES: usize = 16 * 1024;
 /// How often the server checks certificate and token files for changes. It applies a change only after two checks have
 /// found the change. Otherwise the server could load a new certificate together with the old private key.
-pub const FILE_CHECK: Duration = Duration::from_millis(500);
+pub(crate) const FILE_CHECK: Duration = Duration::from_millis(500);
 /// Maximum size of a configuration, certificate or token file, in bytes.
-pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
+pub(crate) const MAX_FILE_BYTES: u64 = 1024 * 1024;
 /// Maximum nesting of lists and maps in a configuration or token file. The time of the YAML parser grows with the
 /// square of the depth.
 pub(crate) const MAX_YAML_DEPTH: usize = 128;
@@ -222,19 +222,19 @@ pub(crate) const MAX_YAML_ALIASES: usize = 128;
 
 /// A request that takes at least this long is added to the slow log. The time is far longer than an fsync of a healthy
 /// disk.
-pub const SLOW_REQUEST: Duration = Duration::from_millis(50);
+pub(crate) const SLOW_REQUEST: Duration = Duration::from_millis(50);
 
 /// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Further lines are dropped, so
 /// that a blocked log output can't use up all memory. The batch that is currently being written can take up to the same
 /// amount in addition.
-pub const LOG_BACKLOG_BYTES: usize = 1024 * 1024;
+pub(crate) const LOG_BACKLOG_BYTES: usize = 1024 * 1024;
 /// How long the program waits at exit for pending log lines to be written.
-pub const LOG_END_DEADLINE: Duration = Duration::from_secs(1);
+pub(crate) const LOG_END_DEADLINE: Duration = Duration::from_secs(1);
 
 /// Maximum size of the head of an admin request, in bytes.
-pub const ADMIN_HEAD_BYTES: usize = 8 * 1024;
+pub(crate) const ADMIN_HEAD_BYTES: usize = 8 * 1024;
 /// Maximum duration of an admin connection, from its acceptance until the client has read the only response.
-pub const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The extra time that is added to the deadline for a request or a response of `bytes` bytes.
 pub(crate) const fn transfer_time(bytes: usize) -> Duration {

@@ -106,7 +106,7 @@ pub(crate) fn figures() -> Map<String, Value> {
 
 /// The lowest memory limit of this process's cgroup and its parents, in bytes; very high if there is none.
 #[must_use]
-pub fn memory_limit() -> usize {
+pub(crate) fn memory_limit() -> usize {
     let cgroups = ProcessCGroups::from_file("/proc/self/cgroup");
     cgroups.map_or(usize::MAX, |cgroups| lowest_limit(&cgroups.0, Path::new("/sys/fs/cgroup")))
 }

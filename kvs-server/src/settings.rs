@@ -225,7 +225,7 @@ impl Settings {
 
     /// Whether clients must authenticate.
     #[must_use]
-    pub fn needs_authentication(&self) -> bool {
+    pub(crate) fn needs_authentication(&self) -> bool {
         let by_certificate =
             matches!(&self.tls, Some(TlsSettings { clients: Some((_, ClientCertificates::Required)), .. }));
         self.auth_tokens.is_some() || by_certificate
@@ -234,7 +234,7 @@ impl Settings {
     /// The complete configuration, including defaults. Paths that are not valid UTF-8 are converted with replacement
     /// characters.
     #[must_use]
-    pub fn to_config(&self) -> ServerConfig {
+    pub(crate) fn to_config(&self) -> ServerConfig {
         let limits = &self.limits;
         let count = |count: usize| Some(count as u64);
         let time_ms = |time: Duration| Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
@@ -311,7 +311,6 @@ impl Settings {
     }
 
     /// The memory limit from which defaults follow: the setting or that of the cgroup; very high if there is none.
-    #[doc(hidden)]
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         process_memory::assigned_bytes(self.memory_limit_bytes)
@@ -333,7 +332,7 @@ impl Settings {
 
     /// The options to open the engine with.
     #[must_use]
-    pub fn engine_options(&self, observer: Arc<dyn Observer>) -> Options {
+    pub(crate) fn engine_options(&self, observer: Arc<dyn Observer>) -> Options {
         let mut options = Options { observer, ..Options::default() };
         options.limits.value_bytes = self.max_value_bytes;
         options.sync = match self.sync {

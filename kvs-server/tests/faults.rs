@@ -545,7 +545,7 @@ fn a_corrupt_record_returns_an_error_and_other_keys_are_served() {
 #[test]
 fn a_closed_store_returns_shutting_down() {
     let engine = MemoryEngine::new();
-    let server = Embedded::start(Doubled(engine.clone()), PoolStrategy::Inline);
+    let server = Embedded::start(engine.clone(), PoolStrategy::Inline);
     engine.close().unwrap();
     let response = Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);
     assert_documented(&response, ErrorCode::ShuttingDown);

@@ -189,7 +189,6 @@ impl Reader<'_> {
         let own = name_on_volumes(self.store, id);
         let mut flags = vec![format!("--until={until}"), format!("--own-store={own}"), format!("--zone={zone}")];
         flags.extend(from_store.map(|store| format!("--from-store={store}")));
-        // A client of 0.6.0 ignores this flag here.
         flags.extend(database.map(|database| format!("--db={database}")));
         let point = objects(&self.read(target, &flags).await?, "point").pop();
         point.ok_or_else(|| {

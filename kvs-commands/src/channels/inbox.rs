@@ -98,7 +98,6 @@ impl Inbox {
 
     /// Like [`write`](Self::write), for up to `room_bytes`. That may end inside of a frame, so call it without a limit
     /// before any reply is written.
-    #[doc(hidden)]
     pub fn write_some(&self, version: Version, unread_bytes: usize, mut room_bytes: usize, out: &mut Vec<u8>) {
         let state = &mut *self.lock();
         state.unread_bytes = state.unread_bytes.min(unread_bytes);
@@ -129,7 +128,6 @@ impl Inbox {
     }
 
     /// The size of the messages that are not written yet, in bytes.
-    #[doc(hidden)]
     pub fn queued_bytes(&self) -> usize {
         self.lock().queued_bytes
     }
@@ -187,7 +185,6 @@ impl Inbox {
     }
 
     /// Releases the confirmations of the oldest pending command. Call it in place of writing that command's reply.
-    #[doc(hidden)]
     pub fn confirm(&self) {
         let state = &mut *self.lock();
         state.frames.extend(state.unconfirmed.confirm());

@@ -16,7 +16,6 @@ use crate::encoding::to_outcome;
 use crate::row::QueueUse;
 use crate::value::{Result, Value};
 
-#[doc(hidden)]
 impl Command {
     /// Whether the command is a blocking pop, or a script that may fetch.
     #[inline]

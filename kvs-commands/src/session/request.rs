@@ -91,7 +91,6 @@ impl Request {
     }
 
     /// Lets a client with the role `read` run the request's scripts, which then fail at their first write.
-    #[doc(hidden)]
     pub fn make_scripts_read_only(&mut self) {
         match self {
             Self::Command(command) => command.make_script_read_only(),
@@ -150,7 +149,6 @@ impl Request {
     }
 
     /// Whether the request goes to other members by a way of its own, and so would pass earlier requests that still run.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn asks_members(&self) -> bool {
@@ -158,14 +156,12 @@ impl Request {
     }
 
     /// Whether the request has a `PUBLISH` or an `SPUBLISH` outside of a script.
-    #[doc(hidden)]
     #[must_use]
     pub fn publishes(&self) -> bool {
         self.commands().iter().any(|command| command.row.has(Flag::PubSub))
     }
 
     /// The names of the commands in this request that administer the server, except flushes of keys.
-    #[doc(hidden)]
     #[inline]
     pub fn administrative_commands(&self) -> impl Iterator<Item = &'static str> {
         self.commands().iter().filter(|command| command.row.is_audited).map(|command| command.row.name)
@@ -198,7 +194,6 @@ impl Request {
     }
 
     /// The stored keys whose strings the reply may contain.
-    #[doc(hidden)]
     pub fn returned_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
         let is_returned =
             matches!(self, Self::Verb(Verb::Get { .. } | Verb::Take { .. } | Verb::SetIf { old: true, .. }, _));
@@ -211,7 +206,6 @@ impl Request {
     }
 
     /// Whether the reply can be long, with a size that is known only after the request has run.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_open_reply(&self) -> bool {
         self.commands().iter().any(Command::has_open_reply)

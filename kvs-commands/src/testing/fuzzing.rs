@@ -88,14 +88,10 @@ impl Run {
         Ok(())
     }
 
-    /// Runs a GET or a SET from the input buffer; returns the end of the command.
+    /// Runs a SET from the input buffer; returns the end of the command.
     fn run_leading(&mut self, input: &[u8]) -> Option<usize> {
         let (session, Store { engine, clock, .. }) = (self.connection.session(), &self.store);
         let input = &input[..input.len().min(MAX_COMMAND_BYTES)];
-        if let Some((key, end)) = session.leading_gets(input).next() {
-            session.get_format().write_value(engine.get(key).ok()?.as_deref(), &mut self.out);
-            return Some(end);
-        }
         let (PlainSet { key, value, lifetime_ms }, end) = session.leading_sets(input).0.next()?;
         match lifetime_ms {
             Some(time) => {

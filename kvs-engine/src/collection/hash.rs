@@ -199,7 +199,6 @@ impl<'a, 's> Hash<'a, 's> {
     }
 
     /// Like [`range`](Self::range), without reading the values.
-    #[doc(hidden)]
     pub fn fields(&mut self, ranks: Range<u64>) -> Result<Vec<Vec<u8>>> {
         self.read_visible(ranks, |opened, ranks| opened.names(Order::Hash, ranks))
     }

@@ -30,7 +30,6 @@ impl<'a, 's> List<'a, 's> {
     }
 
     /// Those of the indexes that hold this element, in ascending order.
-    #[doc(hidden)]
     pub fn find(&mut self, indexes: Range<u64>, element: &[u8]) -> Result<Vec<u64>> {
         let (mut index, mut found) = (indexes.start, Vec::new());
         self.0.tree(Order::Position)?.visit(indexes, &mut |pages, entry| {

@@ -210,7 +210,6 @@ impl<'a> Draft<'a> {
 
     /// Prepares a round whose changes become one entry of a group's log. `may_have_watchers` says whether a member may
     /// keep the values of changes for a `watch`. The round calls it only if it has changed a paged string.
-    #[doc(hidden)]
     pub fn prepare_for_entry(&mut self, may_have_watchers: &'a dyn Fn() -> bool) {
         self.group_may_have_watchers = Some(may_have_watchers);
     }
@@ -248,27 +247,23 @@ impl<'a> Draft<'a> {
     }
 
     /// Sets the request's share of the reserve, in place of the share that follows from its changes. Call it last.
-    #[doc(hidden)]
     pub fn grant(&mut self, share: ReserveShare) {
         self.request.granted = Some(share);
         self.request.needs_space &= share.is_growth();
     }
 
     /// Whether a full disk must refuse the changes so far, unless they may use its reserve.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_space(&self) -> bool {
         self.request.needs_space
     }
 
     /// Sets the limits of the running request.
-    #[doc(hidden)]
     pub fn set_program_limits(&mut self, limits: ProgramLimits) {
         self.request.limits = limits;
     }
 
     /// Limits the memory for the changes and messages of the running request.
-    #[doc(hidden)]
     pub fn set_memory_budget(&mut self, budget: Option<MemoryBudget>) {
         self.request.budget = budget;
     }
@@ -311,7 +306,6 @@ impl<'a> Draft<'a> {
     ///
     /// # Errors
     /// As [`Source::visit_keys`].
-    #[doc(hidden)]
     pub fn measure_database(&mut self, database: u8) -> Result<DatabaseStats> {
         let mut listed = BTreeSet::new();
         self.visit_keys(database, &mut |key| listed.extend(belongs_to(key, database).then(|| key.to_vec())))?;
@@ -556,7 +550,6 @@ impl<'a> Draft<'a> {
     ///
     /// # Errors
     /// The error of `work`, and the errors of the [`Source`].
-    #[doc(hidden)]
     pub fn listing_changes<T, E: From<Error>>(
         &mut self,
         work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
@@ -657,7 +650,6 @@ impl<'a> Draft<'a> {
 
     /// Whether the draft can be discarded without making its results wrong: all reads have succeeded, and it has no
     /// message and no change, not even the removal of an expired key or field.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_only_read(&self) -> bool {
         self.request.failure.is_none() && !self.request.has_effect() && self.changes.all_keys().next().is_none()

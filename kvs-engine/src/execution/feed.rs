@@ -17,7 +17,8 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 pub use event::Event;
 pub use group::{Boundary, Direction, Group, Subject, Subscribers, SubscriptionChange};
-pub use history::{Entry, HISTORY_BYTES, Position, Reading};
+pub(crate) use history::HISTORY_BYTES;
+pub use history::{Entry, Position, Reading};
 pub use subscriptions::Subscriptions;
 
 use self::history::History;
@@ -98,7 +99,7 @@ impl Feed {
     /// Whether the changes of strings and the removals are events too.
     #[inline]
     #[must_use]
-    pub fn wants_strings(&self) -> bool {
+    pub(crate) fn wants_strings(&self) -> bool {
         self.wants_strings.load(Ordering::Relaxed)
     }
 

@@ -53,60 +53,49 @@ pub trait Program: Send + Sync + 'static {
     fn is_read_only(&self) -> bool;
 
     /// The limits of the program's draft.
-    #[doc(hidden)]
     fn limits(&self) -> ProgramLimits {
         ProgramLimits::default()
     }
 
     /// A number for the connection that has sent the program. It is unique among the members of a group.
-    #[doc(hidden)]
     fn client(&self) -> Option<u64> {
         None
     }
 
     /// Sets the [client](Self::client) of a program that another member has forwarded.
-    #[doc(hidden)]
     fn set_client(&mut self, _client: u64) {}
 
     /// Which try of a blocking command the program is; `None` if its client does not take turns.
-    #[doc(hidden)]
     fn attempt(&self) -> Option<Attempt> {
         None
     }
 
     /// Sets the [attempt](Self::attempt).
-    #[doc(hidden)]
     fn set_attempt(&mut self, _attempt: Attempt) {}
 
     /// The [stamps](super::stamps) that a forwarded program carries: one for each watched key of a transaction, and an
     /// empty list for a `WATCH`, which asks for them.
-    #[doc(hidden)]
     fn stamps(&self) -> Option<&[u64]> {
         None
     }
 
     /// Sets the [stamps](Self::stamps).
-    #[doc(hidden)]
     fn set_stamps(&mut self, _stamps: Vec<u64>) {}
 
     /// The hold that the client's member asks for.
-    #[doc(hidden)]
     fn hold(&self) -> Option<&Hold> {
         None
     }
 
     /// Sets the [hold](Self::hold).
-    #[doc(hidden)]
     fn set_hold(&mut self, _hold: Hold) {}
 
     /// Whether the result may depend on the [subscribers](crate::execution::feed::Subscribers) of the group.
-    #[doc(hidden)]
     fn counts_subscribers(&self) -> bool {
         false
     }
 
     /// Whether the program only orders the start of a `watch` after all writes that have begun.
-    #[doc(hidden)]
     fn begins_watch(&self) -> bool {
         false
     }
@@ -122,13 +111,11 @@ pub trait Program: Send + Sync + 'static {
 
     /// Like [`to_json`](Self::to_json), but passes each *attachment* to `detach` instead: a long text that many programs
     /// share, such as a script, with a name that no other text has.
-    #[doc(hidden)]
     fn to_detached_json(&self, _detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {
         self.to_json()
     }
 
     /// Returns an [attachment](Self::to_detached_json) to a program that another member has forwarded.
-    #[doc(hidden)]
     fn attach(&mut self, _name: String, _text: Arc<[u8]>) {}
 }
 
@@ -136,8 +123,7 @@ pub trait Program: Send + Sync + 'static {
 ///
 /// # Errors
 /// The error of the program, and [`Error::TooLarge`](crate::Error::TooLarge).
-#[doc(hidden)]
-pub fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
+pub(crate) fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
     draft.set_program_limits(program.limits());
     let result = program.run(draft);
     draft.check_final_size().and(result)

@@ -29,7 +29,7 @@ impl WriteCounts {
     }
 
     /// Call it when the leader changes, because another member may count the next writes.
-    pub fn begin_epoch(&self) {
+    pub(crate) fn begin_epoch(&self) {
         self.epoch.store(random_id(), Ordering::Relaxed);
     }
 

@@ -20,19 +20,16 @@ pub trait Complete: Send + Sync + 'static {
     fn complete(&self, token: u64, result: Result<Outcome>);
 
     /// The lane of the operations, if they must take effect in their order, as those of a connection.
-    #[doc(hidden)]
     fn lane(&self) -> Option<&Lane> {
         None
     }
 
     /// Whether there is memory for further results. If not, an engine with a queue leaves the lane's operations there.
-    #[doc(hidden)]
     fn has_memory(&self) -> bool {
         true
     }
 
     /// Receives the size of a result that waits for its commit, in place of any size that was reported before.
-    #[doc(hidden)]
     fn charge(&self, _token: u64, _bytes: usize) {}
 }
 
@@ -53,7 +50,6 @@ impl Completion {
 
     /// Sets the expected size of the request and its result together. An engine with a queue lets other lanes pass large
     /// requests.
-    #[doc(hidden)]
     #[must_use]
     pub fn expecting(mut self, bytes: usize) -> Self {
         self.expected_bytes = bytes;
@@ -61,7 +57,6 @@ impl Completion {
     }
 
     /// See [`expecting`](Self::expecting).
-    #[doc(hidden)]
     #[must_use]
     pub fn expected_bytes(&self) -> usize {
         self.expected_bytes
@@ -80,28 +75,24 @@ impl Completion {
     }
 
     /// See [`Complete::lane`].
-    #[doc(hidden)]
     #[must_use]
     pub fn lane(&self) -> Option<&Lane> {
         self.sink.as_ref()?.lane()
     }
 
     /// See [`Complete::has_memory`].
-    #[doc(hidden)]
     #[must_use]
     pub fn has_memory(&self) -> bool {
         self.sink.as_ref().is_none_or(|sink| sink.has_memory())
     }
 
     /// Reports the size of a result that must wait, unless it is short. Returns whether it was reported.
-    #[doc(hidden)]
     pub fn charge(&self, result: &Result<Outcome>) -> bool {
         let bytes = result.as_ref().map_or(0, Outcome::value_bytes);
         self.sink.as_ref().filter(|_| bytes > UNCHARGED_BYTES).inspect(|sink| sink.charge(self.token, bytes)).is_some()
     }
 
     /// Reports that a [charged](Self::charge) result was dropped.
-    #[doc(hidden)]
     pub fn refund(&self) {
         self.sink.as_ref().inspect(|sink| sink.charge(self.token, 0));
     }

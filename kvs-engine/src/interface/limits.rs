@@ -21,7 +21,7 @@ pub const MAX_TRANSACTION_OPERATIONS: usize = 100_000;
 pub const MAX_BATCH_BYTES: usize = 16 * 1024 * 1024;
 /// The longest payload of a [`FramedLog`](crate::log::FramedLog) by default, in bytes. It is enough for the largest
 /// batch, encoded as JSON text.
-pub const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
+pub(crate) const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
 /// The highest configurable limit for payloads, in bytes. Opening a log reads a whole segment into memory, and a single
 /// entry can fill a segment.
 pub const HIGHEST_MAX_PAYLOAD_BYTES: usize = 512 * 1024 * 1024;
@@ -33,10 +33,10 @@ pub const DEFAULT_PAGE_KEYS: usize = 1_000;
 /// The limit for the bytes of keys and values in one page. A larger single entry is returned as a page of its own.
 pub const MAX_PAGE_BYTES: usize = 16 * 1024 * 1024;
 /// The default number of bytes in a page.
-pub const DEFAULT_PAGE_BYTES: usize = 1024 * 1024;
+pub(crate) const DEFAULT_PAGE_BYTES: usize = 1024 * 1024;
 /// The maximum number of records that are read for one page, whether their keys match the prefix or not. This limits
 /// the duration of a call. The engine `kvs` reads whole records, and counts a long record as several.
-pub const MAX_PAGE_RECORDS: usize = 20_000;
+pub(crate) const MAX_PAGE_RECORDS: usize = 20_000;
 
 /// The maximum number of keys that `clear` removes in one batch. A batch of this size blocks other requests for a few
 /// milliseconds, while it holds the locks of its keys.
@@ -48,7 +48,6 @@ pub(crate) const MAX_LISTED_KEYS: usize = 250_000;
 pub(crate) const MAX_LISTED_BYTES: usize = 32 * 1024 * 1024;
 
 /// The limits of one [`Program`](crate::Program).
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProgramLimits {
     /// The size of the changed keys and values, and of the messages, in bytes.
@@ -101,7 +100,7 @@ impl Limits {
     ///
     /// # Errors
     /// [`Error::TooLarge`], which names the limit.
-    pub fn check_value(&self, value: &[u8]) -> Result<()> {
+    pub(crate) fn check_value(&self, value: &[u8]) -> Result<()> {
         check(Measure::Value, value.len(), self.value_bytes)
     }
 

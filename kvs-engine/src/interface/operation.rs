@@ -339,7 +339,6 @@ pub enum Outcome {
 
 impl Outcome {
     /// The size of the values, in bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn value_bytes(&self) -> usize {
         match self {

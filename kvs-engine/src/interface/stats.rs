@@ -62,22 +62,18 @@ pub struct Stats {
     /// Whether writes are refused because the disk is full.
     pub read_only: bool,
     /// Why this store last had to evict its cache; `None` if it has not since it was opened.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction_cause: Option<EvictionCause>,
     /// The setting that keeps the rest of the cache from being evicted, while a limit is exceeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction_blocked_by: Option<&'static str>,
     /// Memory of the cached nodes of collections, and that of their journals, in bytes.
-    #[doc(hidden)]
     #[serde(skip)]
     pub collection_bytes: Option<(u64, u64)>,
     /// When the last complete pass of the scrub ended, in milliseconds since 1970; `None` before the first one.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrubbed_at_ms: Option<u64>,
     /// Number of members that need a new copy because of damage; `None` without replication.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub damaged_members: Option<u64>,
 }
@@ -132,11 +128,9 @@ pub trait Observer: Send + Sync + 'static {
     fn compacted(&self, _took: Duration, _read_bytes: u64, _written_bytes: u64) {}
 
     /// The leader of a replicated store has committed and applied a log entry, `took` after it proposed the entry.
-    #[doc(hidden)]
     fn replicated(&self, _took: Duration) {}
 
     /// The engine has removed this many expired keys.
-    #[doc(hidden)]
     fn expired(&self, _keys: u64) {}
 }
 

@@ -48,9 +48,7 @@ mod restore;
 
 use crate::execution::moving::SHARD_KEY;
 pub use crate::interface::backup_summary::Backup;
-#[doc(hidden)]
 pub use outgoing::Outgoing;
-#[doc(hidden)]
 pub use restore::Restorer;
 pub use restore::{Restored, restore, restore_storage};
 
@@ -58,7 +56,6 @@ pub use restore::{Restored, restore, restore_storage};
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];
 
 /// Whether a key belongs to the replication, and not to a client.
-#[doc(hidden)]
 #[must_use]
 pub fn is_of_group(key: &[u8]) -> bool {
     key == SHARD_KEY || GROUP_KEYS.contains(&key)

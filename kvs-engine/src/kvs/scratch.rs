@@ -19,7 +19,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`read`](Self::read).
-    #[doc(hidden)]
     pub fn count_expired(&self, times: [u64; 2]) -> Result<[u64; 2]> {
         let _at_rest = self.core().background.begin_job();
         let has_expired = |segment: &Segment| segment.first_expiry.load(Ordering::Relaxed) <= times[0].max(times[1]);
@@ -41,7 +40,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`read`](Self::read) and [`close`](crate::KvsEngine::close).
-    #[doc(hidden)]
     pub fn close_with_only(
         self,
         named: Option<&[Vec<u8>]>,

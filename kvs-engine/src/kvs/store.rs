@@ -232,7 +232,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`apply`](Self::apply).
-    #[doc(hidden)]
     pub fn apply_steps(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
         Ok(self.apply_entries(vec![Steps(steps, now, limits)])?.remove(0))
     }
@@ -242,7 +241,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`apply`](Self::apply).
-    #[doc(hidden)]
     pub fn apply_entries(&self, entries: Vec<Steps>) -> Result<Vec<Applied>> {
         self.core().check_writable()?;
         let keys: Vec<&[u8]> = entries.iter().flat_map(|Steps(steps, ..)| steps).flat_map(Step::keys).collect();
@@ -259,7 +257,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`apply`](Self::apply).
-    #[doc(hidden)]
     pub fn apply_changes(&self, entries: &[TimedChanges<'_>]) -> Result<Vec<Presence>> {
         let core = self.core();
         core.check_writable()?;
@@ -271,7 +268,6 @@ impl KvStore {
     }
 
     /// Like [`show_values`](Backend::show_values), and also shows what was [applied](Self::apply) and is not written yet.
-    #[doc(hidden)]
     pub fn show_applied(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.show_up_to(u64::MAX, keys, show);
     }
@@ -285,35 +281,20 @@ impl KvStore {
 
     /// Replaces the heads of paged strings by their values, in the events of the last entry that was applied. A head
     /// stays if its string can't be read, or if the history of watchers could not hold the values.
-    #[doc(hidden)]
     pub fn join_strings(&self, events: &mut [Event]) {
         join_events(&self.core().writer, events);
     }
 
     /// Whether the store has ever had a collection; see [`Source`](crate::Source).
-    #[doc(hidden)]
     #[must_use]
     pub fn may_have_collections(&self) -> bool {
         self.core().reader.log.segments.may_have_collections()
     }
 
     /// Whether a field of a hash has ever had a time.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_have_field_times(&self) -> bool {
         self.core().reader.log.segments.may_have_field_times()
-    }
-
-    /// When a key of [`scan_stored`](Self::scan_stored) expires, or the last of its fields.
-    ///
-    /// # Errors
-    /// As [`read`](Self::read).
-    #[doc(hidden)]
-    pub fn ends_at(&self, entry: &Entry) -> Result<Option<u64>> {
-        if !self.may_have_field_times() {
-            return Ok(entry.expires_at);
-        }
-        Ok(self.read(&entry.key, false)?.and_then(|held| held.ends_at()))
     }
 
     /// Reads one page of a scan from these spaces of the index.
@@ -328,7 +309,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`scan`](KvsEngine::scan).
-    #[doc(hidden)]
     pub fn scan_stored(&self, scan: &Scan, is_internal: bool) -> Result<(Page, Vec<Kind>)> {
         self.core().background.check_open()?;
         let spaces = if is_internal { PAGE_SPACE..TRASH_SPACE + 1 } else { 0..PAGE_SPACE };
@@ -336,7 +316,6 @@ impl KvStore {
     }
 
     /// Searches all segments for expired keys again, because earlier removals were refused.
-    #[doc(hidden)]
     pub fn search_expired_again(&self) {
         self.core().remover.search_again();
     }
@@ -345,7 +324,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`get`](KvsEngine::get).
-    #[doc(hidden)]
     pub fn read(&self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
         let reader = &self.core().reader;
         reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
@@ -353,7 +331,6 @@ impl KvStore {
 
     /// Lets a new draft use this store's cache of collections. It writes patches only if the store's options and its
     /// disk allow that too. Drafts that write must run one at a time for each collection.
-    #[doc(hidden)]
     pub fn share_cache(&self, draft: &mut Draft<'_>, writing: Writing) {
         self.core().updater.share_cache(draft, writing);
     }
@@ -362,7 +339,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As that method.
-    #[doc(hidden)]
     pub fn list_keys(&self, database: u8) -> Result<Vec<Vec<u8>>> {
         scan::list_keys(&self.core().reader, database)
     }
@@ -371,7 +347,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As that method.
-    #[doc(hidden)]
     pub fn page_of_keys(&self, database: u8, cursor: u64, count: usize) -> Result<KeyPage> {
         scan::page_of_keys(&self.core().reader, database, cursor, count)
     }
@@ -381,13 +356,11 @@ impl KvStore {
     ///
     /// # Errors
     /// As that method.
-    #[doc(hidden)]
     pub fn count_after(&self, database: u8, changes: BTreeMap<&[u8], bool>) -> Result<u64> {
         self.core().updater.count_after(database, changes)
     }
 
     /// See [`ReserveShare::fits`](crate::ReserveShare::fits).
-    #[doc(hidden)]
     #[must_use]
     pub fn used_quarters(&self) -> Option<u64> {
         let core = self.core();
@@ -398,7 +371,6 @@ impl KvStore {
     ///
     /// # Errors
     /// [`Error::NoSpace`] or [`Error::TooManyFiles`] while [`is_read_only`](Self::is_read_only) is true.
-    #[doc(hidden)]
     pub fn check_growth(&self) -> Result<()> {
         self.core().reader.log.space.check_growth()
     }
@@ -425,7 +397,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`compact`](Self::compact), and the errors of `writer`.
-    #[doc(hidden)]
     pub fn remove_remains(&self, writer: &dyn Backend, catch_up: &dyn Fn() -> Result<()>) -> Result<()> {
         self.core().check_writable()?;
         super::remains::Remains { core: self.core(), writer, catch_up }.remove()
@@ -435,7 +406,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
-    #[doc(hidden)]
     pub fn rewrite_all(&self) -> Result<u64> {
         self.core().check_writable()?;
         self.core().compactor.rewrite_all()
@@ -458,7 +428,6 @@ impl KvStore {
 
     /// Whether a complete pass of the [scrub](Options::scrub_interval) began at `since` or later. If not, requests such a
     /// pass, and does not wait for it.
-    #[doc(hidden)]
     #[must_use]
     pub fn scrub_since(&self, since: Instant) -> bool {
         self.core().scrubber.scrub_since(since)
@@ -499,7 +468,6 @@ impl KvStore {
     ///
     /// # Errors
     /// As [`backup`](Self::backup).
-    #[doc(hidden)]
     pub fn backup_outgoing(&self, also: &[&str]) -> Result<Outgoing> {
         let _lock = self.core().hold_directory_lock()?;
         Outgoing::of(&self.core().reader.log, also)
@@ -518,7 +486,6 @@ impl KvStore {
     }
 
     /// How many of the [`GROUP_KEYS`] and the [`SHARD_KEY`] the store has. This reads only the index.
-    #[doc(hidden)]
     #[must_use]
     pub fn group_keys(&self) -> u64 {
         GROUP_KEYS

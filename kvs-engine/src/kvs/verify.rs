@@ -60,7 +60,6 @@ pub fn verify_storage(storage: &dyn Storage) -> Result<Report> {
 ///
 /// # Errors
 /// As [`verify`].
-#[doc(hidden)]
 pub fn verify_log(dir: &Path) -> Result<Report> {
     lock_and_check(&existing(dir)?, Holds::Entries)
 }

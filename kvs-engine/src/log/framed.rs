@@ -213,7 +213,6 @@ impl FramedLog {
     ///
     /// # Errors
     /// As [`purge_before`](Self::purge_before).
-    #[doc(hidden)]
     pub fn seal(&self) -> Result<u64> {
         self.handle.core.log.seal_appended().map(|_| self.last_sequence())
     }
@@ -240,7 +239,6 @@ impl FramedLog {
     ///
     /// # Errors
     /// [`Error::NoSpace`] or [`Error::TooManyFiles`] while [`is_read_only`](Self::is_read_only) is true.
-    #[doc(hidden)]
     pub fn check_growth(&self) -> Result<()> {
         self.handle.core.log.space.check_growth()
     }

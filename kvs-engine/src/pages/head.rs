@@ -129,7 +129,7 @@ impl Head {
         changes
     }
 
-    fn tree_trash(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+    pub(crate) fn tree_trash(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         self.roots.iter().filter_map(|root| trash_record(self.id, self.next_page, Arc::clone(root)))
     }
 
@@ -197,14 +197,6 @@ pub(crate) fn parse_page(text: &[u8], id: u128, page: u64) -> Result<Node> {
 pub fn has_groups(head: &[u8]) -> bool {
     memchr::memchr_iter(b']', head).any(|at| head.get(at + 1).is_some_and(u8::is_ascii_digit))
         && Head::parse(head).is_some_and(|head| !head.roots[1].is_empty())
-}
-
-/// The trash records, as keys and values, through which all pages of a removed head are freed later. A damaged head has
-/// none; `repair` removes its pages.
-#[must_use]
-pub fn trash_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let head = Head::parse(value_of_head).unwrap_or_default();
-    head.tree_trash().chain(head.journal_trash()).collect()
 }
 
 /// Whether the collection of a head has ever had a journal.

@@ -49,7 +49,6 @@ pub struct Loss {
 
 impl Loss {
     /// Whether the range may have held the newest record of a key.
-    #[doc(hidden)]
     #[must_use]
     pub fn loses_data(&self) -> bool {
         self.others || self.keys.iter().any(|key| key.then != Then::NothingIsLost)

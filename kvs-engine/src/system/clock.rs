@@ -91,7 +91,6 @@ impl Clock {
     }
 
     /// The time of the machine's clock, which can jump in both directions.
-    #[doc(hidden)]
     #[must_use]
     pub fn machine_time(&self) -> u64 {
         (self.state().machine_ns)() / NS_PER_MS
@@ -99,7 +98,6 @@ impl Clock {
 
     /// How far this clock is ahead of the machine's clock, in milliseconds. The two differ after the machine's clock
     /// was set back. A clock that follows another one reports the lead of that clock.
-    #[doc(hidden)]
     #[must_use]
     pub fn lead_ms(&self) -> u64 {
         let own_lead_ms = || Some(self.now().saturating_sub(self.machine_time())).filter(|lead| *lead >= MIN_LEAD_MS);
@@ -108,7 +106,6 @@ impl Clock {
 
     /// Follows another clock, whose time is now within `time`, and ignores the machine's clock until
     /// [`stop_following`](Self::stop_following). `lead_ms` is the [`lead_ms`](Self::lead_ms) of the other clock.
-    #[doc(hidden)]
     pub fn follow(&self, time: RangeInclusive<u64>, lead_ms: u64) {
         let state = self.state();
         state.followed_lead_ms.store(lead_ms, Ordering::Relaxed);
@@ -118,7 +115,6 @@ impl Clock {
     }
 
     /// Continues from the current time, and moves forward with the machine's clock again.
-    #[doc(hidden)]
     pub fn stop_following(&self) {
         self.state().followed_lead_ms.store(NOT_FOLLOWING, Ordering::Relaxed);
     }

@@ -154,7 +154,6 @@ impl Directory {
     }
 
     /// The names of the reservations for the bases before the one with the entries up to `from`.
-    #[doc(hidden)]
     pub fn reservations_before(&self, from: u64) -> io::Result<Vec<String>> {
         let is_before = |name: &String| {
             name.split_once(RESERVED).is_some_and(|(base, _)| base.parse().is_ok_and(|base: u64| base < from))

@@ -18,20 +18,17 @@ pub struct Records(Vec<String>);
 
 impl Directory {
     /// Lists `BEGIN`, `END`, the probes and the like, with one request.
-    #[doc(hidden)]
     pub fn records(&self) -> io::Result<Records> {
         let files = list(&self.location)?.into_iter().filter(|entry| entry.file.is_some());
         Ok(Records(files.map(|entry| entry.name).collect()))
     }
 
     /// Records that a standby follows this timeline. The first call for a name tests the right to write.
-    #[doc(hidden)]
     pub fn register_standby(&self, name: Successor) -> io::Result<()> {
         write_once(&self.location.join(&format!("{STANDBY}{name}")), &name).map(drop)
     }
 
     /// Writes a probe, unless the timeline has it. Returns what the timeline shows about it.
-    #[doc(hidden)]
     pub fn send_probe(&self, probe: Probe) -> io::Result<ProbeReport> {
         let records = self.records()?;
         if !records.has(&name_of(PROBE, probe)) {
@@ -42,7 +39,6 @@ impl Directory {
     }
 
     /// Tells the sender of a probe that its standby can take over.
-    #[doc(hidden)]
     pub fn respond(&self, probe: Probe) -> io::Result<()> {
         write_once(&self.location.join(&name_of(RESPONSE, probe)), &probe).map(drop)
     }

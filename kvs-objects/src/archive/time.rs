@@ -129,7 +129,6 @@ impl fmt::Display for Until {
 }
 
 /// Reads a time as [`Until`] does, but no point that only an archive can resolve.
-#[doc(hidden)]
 pub fn parse(text: &str) -> Result<u64, String> {
     match text.parse() {
         Ok(Until::Time(at)) => Ok(at),
@@ -140,7 +139,6 @@ pub fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// The times from `--since` to `--until`.
-#[doc(hidden)]
 pub fn range(since: Option<u64>, until: Option<u64>) -> Result<RangeInclusive<u64>, String> {
     let last = until.unwrap_or_else(now);
     let first = since.unwrap_or(last.saturating_sub(DEFAULT_RANGE_MS));

@@ -74,7 +74,6 @@ impl Directory {
     ///
     /// Each archiver lists after its own write, so at most one of two finds itself alone. That needs no conditional
     /// write, which some services ignore.
-    #[doc(hidden)]
     pub fn reserve_base(&self, from: u64) -> io::Result<Option<Location>> {
         let own = self.base(from).with_suffix(&format!("{RESERVED}{}", getrandom::u64()?));
         put(&own, Vec::new())?;
@@ -83,7 +82,6 @@ impl Directory {
     }
 
     /// Deletes the files that interrupted writes have left. A file that can't be deleted stays for the next call.
-    #[doc(hidden)]
     pub fn delete_abandoned(&self) {
         let Location::Local(root) = &self.location else { return };
         let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());

@@ -68,7 +68,7 @@ impl VerbName {
 
     /// Whether the verb is about a whole group. Only `kvs-client` sends these.
     #[must_use]
-    pub const fn is_maintenance(self) -> bool {
+    pub(crate) const fn is_maintenance(self) -> bool {
         matches!(self, Self::Log | Self::Forfeit | Self::Compact)
     }
 }

@@ -20,7 +20,6 @@ type Encoded = Zeroizing<Vec<u8>>;
 
 /// Whether an inline command can begin with this byte. Other bytes suggest JSON, another protocol, or RESP with a wrong
 /// length.
-#[doc(hidden)]
 #[must_use]
 pub const fn begins_inline(byte: u8) -> bool {
     byte.is_ascii_alphabetic() || byte.is_ascii_whitespace() || matches!(byte, b'"' | b'\'' | b'#')

@@ -12,7 +12,6 @@ pub enum Version {
 
 impl Version {
     /// The protocol version number that the response to `HELLO` reports.
-    #[doc(hidden)]
     #[must_use]
     pub const fn number(self) -> u64 {
         match self {
@@ -22,7 +21,6 @@ impl Version {
     }
 
     /// Writes a null.
-    #[doc(hidden)]
     pub fn write_null(self, out: &mut Vec<u8>) {
         out.extend_from_slice(match self {
             Self::Two => b"$-1\r\n",

@@ -53,7 +53,6 @@ impl KeyFilter {
     }
 
     /// The filter for the stored keys with a prefix.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_prefix(prefix: Vec<u8>) -> Self {
         let text = prefix.utf8_chunks().next().map_or("", |chunk| chunk.valid());
@@ -65,7 +64,6 @@ impl KeyFilter {
 
     /// Leaves out the changes that only remove expired fields, or renew a consumer's idle time. A leader of 0.8.0 or older
     /// does not mark these changes, so its entries keep them.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_upkeep(self) -> Self {
         Self { skips_upkeep: true, ..self }
@@ -81,7 +79,6 @@ impl KeyFilter {
     }
 
     /// Like [`read`](Self::read), with the stored key of each change.
-    #[doc(hidden)]
     pub fn read_with_keys(&self, line: &[u8]) -> io::Result<(u64, KeyChanges)> {
         // The error of a parser may quote a value.
         let cause = "an entry can't be decoded; use a server that is as new as the store";

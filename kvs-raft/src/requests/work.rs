@@ -24,7 +24,6 @@ use crate::requests::attachments::{Attachment, Attachments};
 const MAX_QUICK_PROGRAM_BYTES: usize = 64 * 1024;
 
 /// Reads a program that another member has forwarded: the inverse of [`Program::to_json`].
-#[doc(hidden)]
 pub type ReadProgram = Arc<dyn Fn(&RawValue) -> std::result::Result<Box<dyn Program>, String> + Send + Sync>;
 
 /// The form of a program among forwarded operations.

@@ -30,10 +30,10 @@ pub struct Verify {
 impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         #[cfg(feature = "replication")]
-        if let Some(member) = Some(self.data_dir.locate()?).filter(crate::DataDir::is_member) {
+        if let Some(member) = Some(self.data_dir.locate()?).filter(crate::data_dir::DataDir::is_member) {
             return self.print(out, &kvs_raft::verify_member(&member.path)?, true);
         }
-        if let Some(backup) = Some(self.data_dir.locate()?).filter(crate::DataDir::has_parts) {
+        if let Some(backup) = Some(self.data_dir.locate()?).filter(crate::data_dir::DataDir::has_parts) {
             return self.print(out, &verify_parts(&backup.path)?, false);
         }
         let data_dir = self.data_dir.clone().choose()?;

@@ -20,7 +20,7 @@ use super::small_file::{self, failed};
 use crate::error::ServerError;
 
 /// The file's name in the data directory.
-pub const IDENTITY_NAME: &str = "identity.json";
+pub(crate) const IDENTITY_NAME: &str = "identity.json";
 /// The version of the format that this program writes, and the only one that it reads.
 const VERSION: u32 = 1;
 /// Maximum size of the file, in bytes. A longer file is treated as damaged.
@@ -31,17 +31,17 @@ const ID_BYTES: usize = 16;
 /// Identifies the store and the member that own a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Identity {
+pub(crate) struct Identity {
     version: u32,
     /// The engine that wrote the data.
-    pub engine: EngineName,
+    pub(crate) engine: EngineName,
     /// The `namespace/name` of the store. It is `None` until a server with the setting `store` opens the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub store: Option<String>,
+    pub(crate) store: Option<String>,
     /// A random id of the data. A member of a replicated store reports the id of the founding member instead.
-    pub store_id: String,
+    pub(crate) store_id: String,
     /// A random id of this member of the store.
-    pub node_id: String,
+    pub(crate) node_id: String,
 }
 
 /// The field that every version of the file has.
@@ -55,7 +55,7 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
-    pub fn read(directory: &Path) -> Result<Option<Self>, ServerError> {
+    pub(crate) fn read(directory: &Path) -> Result<Option<Self>, ServerError> {
         let path = directory.join(IDENTITY_NAME);
         // If the directory belongs to another user, this is the first read that fails. Use the engine's error type,
         // whose message explains how to fix the permissions.
@@ -82,7 +82,7 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::ForeignVolume`].
-    pub fn check_store(&self, directory: &Path, wanted: Option<&str>) -> Result<(), ServerError> {
+    pub(crate) fn check_store(&self, directory: &Path, wanted: Option<&str>) -> Result<(), ServerError> {
         match (&self.store, wanted) {
             (Some(found), Some(wanted)) if found != wanted => Err(ServerError::ForeignVolume {
                 folder: directory.to_owned(),
@@ -98,7 +98,7 @@ impl Identity {
     ///
     /// # Errors
     /// [`ServerError::Io`] and [`ServerError::ForeignVolume`].
-    pub fn establish(directory: &Path, engine: EngineName, store: Option<&str>) -> Result<Self, ServerError> {
+    pub(crate) fn establish(directory: &Path, engine: EngineName, store: Option<&str>) -> Result<Self, ServerError> {
         let failed = failed("cannot write", &directory.join(IDENTITY_NAME));
         let found = Self::read(directory)?;
         let mut identity = found.clone().map_or_else(|| Self::random(engine), Ok).map_err(&failed)?;

@@ -97,7 +97,7 @@ impl Arguments {
 
     /// The configuration file, if one is set.
     #[must_use]
-    pub fn file(&self) -> Option<&Path> {
+    pub(crate) fn file(&self) -> Option<&Path> {
         self.config.as_ref().map(|file| file.path.as_path())
     }
 

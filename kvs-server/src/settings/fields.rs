@@ -258,7 +258,7 @@ impl Field {
 
     /// The id of the setting's clap argument, such as `limits_queue_jobs`.
     #[must_use]
-    pub fn argument(&self) -> String {
+    pub(crate) fn argument(&self) -> String {
         let mut name = String::new();
         for character in self.path.chars() {
             match character {
@@ -272,7 +272,7 @@ impl Field {
 
     /// The flag of the setting, such as `--limits-queue-jobs`.
     #[must_use]
-    pub fn flag(&self) -> String {
+    pub(crate) fn flag(&self) -> String {
         format!("--{}", self.argument().replace('_', "-"))
     }
 

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use kvs_engine::{Backend as _, KvStore, KvsEngine as _};
+use kvs_engine::{Backend as _, KvStore};
 use serde_json::Value;
 
 use crate::support::{Process, command, output, until};

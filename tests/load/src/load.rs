@@ -74,7 +74,6 @@ impl Load {
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    #[doc(hidden)]
     pub fn run_on_hashes(&self) -> io::Result<Vec<Outcome>> {
         self.run_with(Commands::Hashes, &[])
     }

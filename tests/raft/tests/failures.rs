@@ -18,8 +18,16 @@ fn open(members: &Members, options: Options) -> ReplicatedStore {
     let own = members.addresses[0].clone();
     let group = Group { members: vec![own.clone()], own, secrets: Vec::new(), is_founded: false };
     let round_trip = Duration::from_millis(50);
-    let store =
-        ReplicatedStore::open_in_domain(&members.data(0), options, group, round_trip, None, read_program).unwrap();
+    let store = ReplicatedStore::open_shard(
+        &members.data(0),
+        options,
+        group,
+        round_trip,
+        None,
+        read_program,
+        Default::default(),
+    )
+    .unwrap();
     wait_for("the member is ready", || store.is_ready());
     store
 }

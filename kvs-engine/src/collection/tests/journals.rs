@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 use crate::execution::draft::{Draft, Writing, version_of};
 use crate::execution::program::Program as _;
 use crate::interface::database::{PAGES, TRASH};
-use crate::pages::head::trash_of;
+use crate::pages::head::Head;
 
 const ELEMENTS: u32 = 10_000;
 const CACHE_BYTES: usize = 16 << 20;
@@ -132,7 +132,8 @@ fn a_copy_a_removal_and_a_sweep_see_the_nodes_that_their_round_has_changed() {
         (ELEMENTS - 300..ELEMENTS + 300).try_for_each(|field| SET(draft, field, 7))?;
         let (expected, head) = (Hash::open(draft, KEY)?.range(0..u64::MAX)?, draft.get(KEY)?.unwrap());
         copy(draft, KEY, b"copy").and(rename(draft, b"copy", KEY))?;
-        trash_of(&head.value).into_iter().try_for_each(|(key, _)| Sweep(key).run(draft).map(drop))?;
+        let head = Head::parse(&head.value).unwrap_or_default();
+        head.tree_trash().chain(head.journal_trash()).try_for_each(|(key, _)| Sweep(key).run(draft).map(drop))?;
         Ok(expected)
     });
     store.check();

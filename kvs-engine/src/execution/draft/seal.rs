@@ -30,7 +30,6 @@ const MAX_BEGINNINGS: usize = 256;
 const MAX_RETIRED: usize = 128;
 
 /// What the cache must learn of a round.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct CacheUpdate {
     cache: Option<Arc<NodeCache>>,

@@ -78,7 +78,7 @@ impl Held {
     /// When the key or the last of its fields expires.
     #[inline]
     #[must_use]
-    pub fn ends_at(&self) -> Option<u64> {
+    pub(crate) fn ends_at(&self) -> Option<u64> {
         field_times::ends_at(self.expires_at, self.field_times())
     }
 
@@ -121,7 +121,6 @@ pub trait Source {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if the database has too many keys, and as [`read`](Self::read).
-    #[doc(hidden)]
     fn visit_keys(&mut self, _database: u8, _visit: &mut dyn FnMut(&[u8])) -> Result<()> {
         Err(Error::wrong_value("this store can't list its keys inside a transaction or a script"))
     }
@@ -131,7 +130,6 @@ pub trait Source {
     ///
     /// # Errors
     /// As [`read`](Self::read).
-    #[doc(hidden)]
     fn page_of_keys(&mut self, _database: u8, _cursor: u64, _count: usize) -> Result<Option<KeyPage>> {
         Ok(None)
     }
@@ -141,7 +139,6 @@ pub trait Source {
     ///
     /// # Errors
     /// As [`read`](Self::read).
-    #[doc(hidden)]
     fn count_keys(&mut self, _database: u8) -> Result<Option<u64>> {
         Ok(None)
     }
@@ -172,7 +169,6 @@ impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for KnownSource<F> {
 }
 
 /// A source that can also list its keys. It lists each database at most once.
-#[doc(hidden)]
 pub struct Listed<S, L> {
     source: S,
     list: L,
@@ -206,7 +202,6 @@ impl<S: Source, L: FnMut(u8) -> Result<Vec<Vec<u8>>>> Source for Listed<S, L> {
 }
 
 /// A source that can also list one page of its keys.
-#[doc(hidden)]
 pub struct Paged<S, P> {
     /// The keys.
     pub source: S,
@@ -233,7 +228,6 @@ impl<S: Source, P: FnMut(u8, u64, usize) -> Result<KeyPage>> Source for Paged<S,
 }
 
 /// A source that can also count its keys.
-#[doc(hidden)]
 pub struct Counting<S, C> {
     /// The keys.
     pub source: S,

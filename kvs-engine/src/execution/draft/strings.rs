@@ -36,7 +36,6 @@ impl Draft<'_> {
     ///
     /// # Errors
     /// As [`get`](Self::get).
-    #[doc(hidden)]
     pub fn get_shared(&mut self, key: &[u8]) -> Result<Option<Rc<Held>>> {
         if self.changes.get(key).is_some() {
             return Ok(self.get(key)?.map(Rc::new));
@@ -51,7 +50,7 @@ impl Draft<'_> {
     ///
     /// # Errors
     /// [`Error::WrongType`], and as [`get`](Self::get).
-    pub fn get_string(&mut self, key: &[u8]) -> Result<Option<Held>> {
+    pub(crate) fn get_string(&mut self, key: &[u8]) -> Result<Option<Held>> {
         match self.get(key)? {
             Some(held) if held.kind != Kind::String => Err(Error::WrongType),
             held => Ok(held),

@@ -22,7 +22,6 @@ const OWN_CACHE_BYTES: usize = 2 * 1024 * 1024;
 const READ_AHEAD_RECORDS: u64 = 256;
 
 /// How a draft stores the pages that it changes.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Writing {
     /// Not at all: the draft holds no locks, and is discarded. It fails where it would have to load a journal.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::event::Event;
 
 /// The size of the ring. A watcher that lags by more must scan again. The latest entry stays even if it is larger.
-pub const HISTORY_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const HISTORY_BYTES: usize = 16 * 1024 * 1024;
 /// The memory that an entry or a change takes besides keys and values.
 const OVERHEAD_BYTES: usize = 112;
 /// One read returns at most this many entries, so that it holds the feed's lock only briefly.
