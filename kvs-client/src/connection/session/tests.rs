@@ -253,8 +253,12 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
         let (reader, mut writer) = tokio::io::split(theirs);
         let (mut lines, mut received) = (BufReader::new(reader).lines(), Vec::new());
         while let Ok(Some(line)) = lines.next_line().await {
-            // The first and the last request ask for evictions.
-            if received.len() == 1 {
+            if line.contains("\"info\"") {
+                let info = serde_json::json!({"ok": {"server": {"version": env!("CARGO_PKG_VERSION")}}});
+                writer.write_all(format!("{info}\n").as_bytes()).await.unwrap();
+                continue;
+            }
+            if received.is_empty() {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
             received.push(line);
@@ -267,7 +271,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
     crate::transfer::import::run(&mut session, None, flags, Output::Text).await.unwrap();
     drop(session);
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));
-    assert!(serving.await.unwrap()[1..=LINES] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
+    assert!(serving.await.unwrap() == expected.collect::<Vec<_>>(), "each line is sent once, in order");
 }
 
 #[tokio::test]
