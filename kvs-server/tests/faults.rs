@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Result, Scan, Stats,
+    Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Program, Result, Scan,
+    Stats,
 };
 use kvs_protocol::ErrorCode;
 use kvs_protocol::config::ServerConfig;
@@ -84,6 +85,10 @@ impl KvsEngine for Switched {
             Some(uncommitted) => uncommitted.lock().unwrap().push((operation, completion)),
             None => self.submit(operation, completion),
         }
+    }
+
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        self.memory.run(program, completion);
     }
 
     fn kick(&self) {
