@@ -13,6 +13,7 @@
 //! * [`termination`]: the line that a server writes before it exits with an error.
 //! * [`backup_record`]: the checksums and the report of a completed backup.
 //! * [`version`]: the version of a program and its commit.
+//! * [`release`]: the oldest release of the server that the client and the operator work with.
 //! * [`limits`] and [`FrameBuffer`]: lines of limited length.
 //! * [`Client`]: requests and responses over any stream. With the feature `tls`, `ConnectOptions` performs the TLS
 //!   handshake and authenticates first.
@@ -51,6 +52,7 @@ mod pattern;
 pub mod queues;
 #[doc(hidden)]
 pub mod refusal;
+pub mod release;
 mod request;
 pub mod resp;
 mod response;
