@@ -59,7 +59,7 @@ pub fn metrics() -> String {
          stalls.\n",
     );
     section(&mut text, "Server", kvs_server::catalogue::ALL);
-    section(&mut text, "Operator", kvs_operator::metrics::catalogue::ALL);
+    section(&mut text, "Operator", kvs_operator::telemetry::metrics::catalogue::ALL);
     text.push_str("\n## Process\n\nServer and operator also export these metrics of their process: ");
     let names: Vec<String> = PROCESS.iter().map(|name| format!("`{name}`")).collect();
     let _ = writeln!(text, "{}.", names.join(", "));

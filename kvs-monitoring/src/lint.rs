@@ -66,11 +66,11 @@ fn catalogues() -> Vec<String> {
 
 /// Compares the registered metrics of server and operator with their catalogues.
 fn registrations() -> Vec<String> {
-    let operator = kvs_operator::metrics::registered();
+    let operator = kvs_operator::telemetry::metrics::registered();
     let mut problems = Vec::new();
     for (program, registered, catalogue) in [
         ("server", kvs_server::registered_metrics(), kvs_server::catalogue::ALL),
-        ("operator", operator.iter().map(String::as_str).collect(), kvs_operator::metrics::catalogue::ALL),
+        ("operator", operator.iter().map(String::as_str).collect(), kvs_operator::telemetry::metrics::catalogue::ALL),
     ] {
         let listed: BTreeSet<&str> = catalogue.iter().map(|metric| metric.name).collect();
         problems.extend(

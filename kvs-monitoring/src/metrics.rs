@@ -22,7 +22,7 @@ const PREFIXES: [&str; 2] = ["kvs_", "process_"];
 
 /// The server's metrics, then the operator's.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    kvs_server::catalogue::ALL.iter().chain(kvs_operator::metrics::catalogue::ALL)
+    kvs_server::catalogue::ALL.iter().chain(kvs_operator::telemetry::metrics::catalogue::ALL)
 }
 
 /// The metric names that an expression uses. Names of recording rules are not included.

@@ -5,8 +5,7 @@
 use std::collections::BTreeSet;
 
 use kvs_operator::crd::KvsStore;
-use kvs_operator::store::build::manifests;
-use kvs_operator::store::facts::{Evidence, Facts};
+use kvs_operator::store::build::build;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, validate};
 use kvs_server::{FIELDS, Field};
@@ -39,8 +38,7 @@ spec:
 fn variables_of_the_pod() -> BTreeSet<String> {
     let store: KvsStore = serde_yaml::from_str(STORE).unwrap();
     let valid = validate(&store, &Settings { server_image: "localhost/kvs-server:1".into() }).unwrap();
-    let facts = Facts { valid: &valid, observed: &Observed::default(), evidence: &Evidence::default() };
-    let stateful_set = manifests(facts).pop().unwrap().body;
+    let stateful_set = build(&valid, &Observed::default()).pop().unwrap().body;
 
     let env = stateful_set["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
     let names = env.iter().map(|variable| variable["name"].as_str().unwrap());

@@ -8,7 +8,7 @@
 mod health;
 pub mod job;
 mod loss;
-pub mod observe;
+mod observe;
 pub mod plan;
 mod pods;
 pub mod report;
@@ -23,8 +23,9 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::{ObjectRef, Store};
 
-use observe::{observe_with_evidence, outdated_job};
-use plan::{Facts, Step, ended, next_step};
+use job::ended;
+use observe::{observe, outdated_job};
+use plan::{Step, plan};
 
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::Error;
@@ -37,7 +38,7 @@ use crate::runtime::reporter::{has_status, record};
 use crate::store::target;
 use crate::store::validate::Settings;
 
-pub use crate::schedule_rules::{cron, former};
+pub use crate::schedule_rules::cron;
 
 /// The time until the next reconcile if no watch triggers it earlier.
 const RESYNC: Duration = Duration::from_secs(3600);
@@ -71,17 +72,16 @@ impl Reconcile<KvsBackup> for BackupReconciler {
             return Ok(Action::await_change());
         }
 
-        let (mut observed, evidence) =
-            observe_with_evidence(&self.cluster, &self.settings, &self.stores, backup).await?;
+        let mut observed = observe(&self.cluster, &self.settings, &self.stores, backup).await?;
         let store = self.stores.get(&ObjectRef::new(&backup.spec.store_ref.name).within(&namespace));
-        if let Some(outdated) = store.and_then(|store| outdated_job(&observed, &evidence, &store, &self.settings))
+        if let Some(outdated) = store.and_then(|store| outdated_job(&observed, &store, &self.settings))
             && job::belongs_to(outdated, backup)
         {
             self.cluster.objects::<Job>(&namespace).delete(&outdated.name_any(), outdated.uid()).await?;
             return Ok(Action::requeue(jittered(WAITING_RETRY)));
         }
 
-        let mut step = next_step(Facts { backup, observed: &observed, evidence: &evidence });
+        let mut step = plan(backup, &observed);
         let mut failure = None;
         if let Step::Start(job) = &step {
             match self.cluster.objects::<Job>(&namespace).apply(&job::name(backup), job, Mode::Write).await {
@@ -94,8 +94,7 @@ impl Reconcile<KvsBackup> for BackupReconciler {
             }
         }
 
-        let facts = Facts { backup, observed: &observed, evidence: &evidence };
-        let (status, event) = status::describe(facts, &step, Timestamp::now());
+        let (status, event) = status::report(backup, &observed, &step, Timestamp::now());
         if !has_status(backup, &status) {
             self.cluster.write_status(backup, &status).await?;
             record(&self.cluster, backup, event.into_iter().collect()).await;
@@ -107,7 +106,7 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         if status.is_final() {
             pods::clean_up(&self.cluster, backup).await?;
         } else if let (Some(job), Step::Nothing) = (&observed.job, &step) {
-            pods::end_failed_attempts(&self.cluster, job, &evidence.pods).await?;
+            pods::end_failed_attempts(&self.cluster, job, &observed.pods).await?;
         }
 
         let has_ended = observed.job.as_ref().is_some_and(|job| ended(job).is_some());
@@ -128,8 +127,8 @@ impl Reconcile<KvsBackupSchedule> for BackupReconciler {
         let own = backups.list(&format!("{}={}", names::BACKUP_SCHEDULE, schedule.name_any())).await?;
 
         let schedule::Plan { create, delete, status, events, next } = {
-            let facts = schedule::Facts { schedule, backups: &own, stores: &self.stores.state(), target_problem };
-            schedule::decide(facts, Timestamp::now())
+            let observed = schedule::Observed { backups: &own, stores: &self.stores.state(), target_problem };
+            schedule::plan(schedule, observed, Timestamp::now())
         };
 
         if let Some(new) = create {

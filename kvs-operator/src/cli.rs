@@ -10,7 +10,7 @@ use kvs_protocol::version::long_version;
 use crate::names;
 
 /// The server image that belongs to this version of the operator.
-pub const DEFAULT_SERVER_IMAGE: &str = concat!("localhost/aryavarth/kvs-server:", env!("CARGO_PKG_VERSION"));
+pub(crate) const DEFAULT_SERVER_IMAGE: &str = concat!("localhost/aryavarth/kvs-server:", env!("CARGO_PKG_VERSION"));
 
 /// The Kubernetes operator of Aryavarth KVS.
 #[derive(Debug, Parser)]

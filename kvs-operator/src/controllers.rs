@@ -33,7 +33,7 @@ use crate::telemetry::metrics::Metrics;
 
 /// Runs the controllers until `shutdown` completes, then lets the reconciles in progress finish. No reconcile starts
 /// before `leads` is true.
-pub async fn run(
+pub(crate) async fn run(
     client: Client,
     arguments: RunArguments,
     metrics: Arc<Metrics>,

@@ -24,11 +24,11 @@ use crate::problem::{PodFailure, Problem};
 use crate::quantity::capacity;
 
 /// The condition reason for a full volume.
-pub const VOLUME_FULL: &str = reasons::VOLUME_FULL;
+pub(crate) const VOLUME_FULL: &str = reasons::VOLUME_FULL;
 /// The condition reason for an image that a node can't pull.
-pub const IMAGE_PULL_FAILED: &str = reasons::IMAGE_PULL_FAILED;
+pub(crate) const IMAGE_PULL_FAILED: &str = reasons::IMAGE_PULL_FAILED;
 /// The condition reason for a pod that is not ready, but shows no specific problem.
-pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
+pub(crate) const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
 /// A container counts as crash-looping once it has restarted this many times.
 const LOOP_RESTARTS: i32 = 2;
@@ -37,7 +37,7 @@ const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the pod's data PVC.
 #[must_use]
-pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Problem> {
+pub(crate) fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Problem> {
     let name = pod.name_any();
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or("(none)");
     if pod.metadata.deletion_timestamp.is_some() {
@@ -71,7 +71,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
 
 /// Whether a pod is ready and is not being deleted.
 #[must_use]
-pub fn is_ready(pod: &Pod) -> bool {
+pub(crate) fn is_ready(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none() && has(pod, "Ready")
 }
 

@@ -7,11 +7,8 @@ use std::time::Duration;
 
 use crate::redaction::redact;
 
-// Aliases with the names of version 0.1.0.
-pub use with_timeout as in_time;
-
 /// The time limit for one call to the API server. A longer wait would delay other reconciles.
-pub const CALL_LIMIT: Duration = Duration::from_secs(15);
+pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(15);
 
 /// The prefix of the API server's error message for a patch that can't be merged, for example because a list has a
 /// duplicate key.
@@ -68,7 +65,7 @@ impl Error {
 
     /// Whether the same call may succeed a moment later.
     #[must_use]
-    pub fn is_transient(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Api { .. }) && matches!(self.status_code(), None | Some(409 | 429 | 500..))
     }
 
@@ -76,20 +73,15 @@ impl Error {
     /// rejection is reported at once. A timeout or server error is reported after `FAILURES_BEFORE_REPORT` consecutive
     /// failures. A conflict is never reported.
     #[must_use]
-    pub fn is_reportable(&self, failures_before: u32) -> bool {
+    pub(crate) fn is_reportable(&self, failures_before: u32) -> bool {
         let is_server_failure = matches!(self, Self::TimedOut { .. }) || self.status_code() >= Some(500);
         self.is_refusal() || (is_server_failure && failures_before + 1 >= FAILURES_BEFORE_REPORT)
-    }
-
-    /// Alias of [`Self::is_reportable`].
-    pub fn is_news(&self, failures_before: u32) -> bool {
-        self.is_reportable(failures_before)
     }
 
     /// The error message to show in the status. The message stays the same across retries, even if the API server's
     /// responses differ.
     #[must_use]
-    pub fn stable_message(&self) -> String {
+    pub(crate) fn stable_message(&self) -> String {
         match self {
             _ if self.is_refusal() => self.to_string(),
             Self::TimedOut { action } | Self::Api { action, .. } => format!(
@@ -97,11 +89,6 @@ impl Error {
                  that does not respond"
             ),
         }
-    }
-
-    /// Alias of [`Self::stable_message`].
-    pub fn in_steady_words(&self) -> String {
-        self.stable_message()
     }
 
     /// The kind of failure, as the value of a metric label.
@@ -148,7 +135,7 @@ fn describe(error: &kube::Error) -> String {
 ///
 /// # Errors
 /// If the API server returns an error or does not respond. The error names the operation.
-pub async fn with_timeout<T>(action: String, call: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
+pub(crate) async fn with_timeout<T>(action: String, call: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     match tokio::time::timeout(CALL_LIMIT, call).await {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(source)) => Err(Error::Api { action, source: Box::new(source) }),

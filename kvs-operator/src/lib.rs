@@ -12,20 +12,19 @@
 
 #![forbid(unsafe_code)]
 
-mod aliases;
 pub mod backup;
 pub mod cli;
-pub mod controllers;
-pub mod diagnosis;
+mod controllers;
+mod diagnosis;
 pub mod error;
 pub mod problem;
 mod redaction;
 pub mod run;
 pub mod runtime;
 mod schedule_rules;
-pub mod selftest;
+mod selftest;
 pub mod store;
 pub mod telemetry;
 
-pub use aliases::*;
-pub use kvs_resources::{crd, names, pod_layout, quantity};
+pub use kvs_resources::crd;
+use kvs_resources::{names, pod_layout, quantity};

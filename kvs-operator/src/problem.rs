@@ -50,7 +50,7 @@ impl Problem {
 
     /// A problem that a user must resolve but that blocks nothing else.
     #[must_use]
-    pub fn degrades(reason: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn degrades(reason: &'static str, message: impl Into<String>) -> Self {
         Self { reason, message: message.into(), effect: Effect::Degrades, pod_failure: None }
     }
 }

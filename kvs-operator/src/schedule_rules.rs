@@ -2,4 +2,4 @@
 //! belong to a former store. No I/O.
 
 pub mod cron;
-pub mod former;
+pub(crate) mod former;

@@ -40,7 +40,7 @@ pub enum Error {
 ///
 /// # Errors
 /// The reason why the store did not become Ready or was not deleted. The test store is deleted in either case.
-pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&str)) -> Result<(), Error> {
+pub(crate) async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&str)) -> Result<(), Error> {
     let namespace = arguments.namespace.unwrap_or_else(|| client.default_namespace().to_owned());
     let limit = Duration::from_secs(arguments.timeout_seconds);
     let stores = Api::<KvsStore>::namespaced(client.clone(), &namespace);

@@ -3,7 +3,7 @@
 //! pods; `store/apply.rs` lists the writes.
 //!
 //! Invariants:
-//! * The facts are complete before the manifests are built. Only the Secrets of the token and of the shards are
+//! * `Observed` is complete before the manifests are built. Only the Secrets of the token and of the shards are
 //!   written earlier.
 //! * The optional features and the status get the objects as they were written.
 //! * An `Err` of a step ends the reconcile without a new status. A failure that the status reports is in `Outcome`.
@@ -14,14 +14,13 @@ pub(crate) mod bucket;
 pub mod build;
 mod claim_metadata;
 pub(crate) mod client_pod;
-mod evidence;
-#[doc(hidden)]
-pub mod facts;
+mod collect;
+pub mod evidence;
 mod fallback;
 #[cfg(test)]
 mod fixture;
 mod generated_secret;
-pub mod group;
+mod group;
 mod growth;
 mod hand_over;
 mod hold;
@@ -31,8 +30,9 @@ pub mod members;
 mod members_secret;
 pub mod observe;
 mod observed;
+mod old_release;
 mod part;
-pub mod pod_overrides;
+mod pod_overrides;
 mod probation;
 mod quota;
 pub mod restarts;
@@ -57,13 +57,13 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kvs_protocol::kubernetes::in_place::Restore;
 
-use apply::{Applied, Outcome, write_objects};
-use facts::{Evidence, Facts};
+use apply::{Applied, Outcome, apply};
+use hold::Hold;
 use members::next_members;
 use observe::{Observed, Observer};
 use part::RETRY;
 use shards::{Shards, Summary};
-use status::{Features, Report, StatusInput, change_events, describe};
+use status::{Features, Report, StatusInput, change_events};
 use validate::{Settings, ValidStore, ValidationError, validate};
 
 use crate::crd::{KvsStore, KvsStoreStatus};
@@ -90,7 +90,6 @@ pub struct StoreReconciler {
 struct Prepared {
     valid: ValidStore,
     observed: Observed,
-    evidence: Evidence,
     shards: Option<Shards>,
     /// The result of creating the token's Secret.
     token_secret: Result<(), Error>,
@@ -102,7 +101,6 @@ struct Prepared {
 struct Pass {
     validation: Result<ValidStore, Vec<ValidationError>>,
     observed: Observed,
-    evidence: Evidence,
     outcome: Outcome,
     features: Features,
 }
@@ -121,7 +119,6 @@ impl Reconcile<KvsStore> for StoreReconciler {
             Err(errors) => Pass {
                 validation: Err(errors),
                 observed: self.observer.observe(store, None).await?,
-                evidence: Evidence::default(),
                 outcome: Outcome::default(),
                 features: Features { restore, ..Features::default() },
             },
@@ -146,36 +143,35 @@ impl Reconcile<KvsStore> for StoreReconciler {
 }
 
 impl StoreReconciler {
-    /// Creates the Secrets of the token and of the shards, and collects the facts.
+    /// Creates the Secrets of the token and of the shards, and observes the store.
     async fn prepare(&self, store: &KvsStore, mut valid: ValidStore) -> Result<Prepared, Error> {
         let Self { cluster, observer, .. } = self;
         // The Secret comes first, so that no status reports it as missing.
         let token_secret = generated_secret::create_token(cluster, &mut valid).await;
 
-        let observed = observer.observe(store, Some(&valid)).await?;
+        let mut observed = observer.observe(store, Some(&valid)).await?;
         let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
-        let mut evidence = Evidence::collect(observer, store, &valid, &observed).await?;
+        collect::add_evidence(observer, store, &valid, &mut observed).await?;
 
         let shards = Shards::observe(observer, store, &valid, &observed).await?;
         let mut shards_secret = Ok(());
         if let Some(shards) = &shards {
             shards.configure(&mut valid);
             match shards.create_secret(cluster, &valid, &observed).await {
-                Ok(missing) => evidence.missing_secret = evidence.missing_secret.or(missing),
+                Ok(missing) => observed.evidence.missing_secret = observed.evidence.missing_secret.or(missing),
                 Err(error) => shards_secret = Err(error),
             }
         }
-        Ok(Prepared { valid, observed, evidence, shards, token_secret, shards_secret })
+        Ok(Prepared { valid, observed, shards, token_secret, shards_secret })
     }
 
     /// Writes the store's own objects, and then the objects of its shards and of its other features.
     async fn manage(&self, store: &KvsStore, prepared: Prepared, restore: Option<Restore>) -> Result<Pass, Error> {
-        let Prepared { valid, observed, evidence, shards, token_secret, shards_secret } = prepared;
-        let before = Facts { valid: &valid, observed: &observed, evidence: &evidence };
+        let Prepared { valid, observed, shards, token_secret, shards_secret } = prepared;
 
         let Applied { mut objects, mut outcome } = match shards_secret {
-            Ok(()) => Box::pin(write_objects(&self.cluster, before)).await,
+            Ok(()) => Box::pin(apply(&self.cluster, &valid, &observed)).await,
             Err(error) => {
                 Applied { objects: observed.clone(), outcome: Outcome { failure: Some(error), ..Outcome::default() } }
             }
@@ -184,33 +180,32 @@ impl StoreReconciler {
             outcome.keep_first_failure(shards::update_owners(&self.cluster, store, &mut objects.claims).await);
         }
 
-        let after = Facts { observed: &objects, ..before };
-        let shards = Box::pin(self.apply_shards(store, after, shards, &mut outcome)).await;
+        let shards = Box::pin(self.apply_shards(store, &valid, &objects, shards, &mut outcome)).await;
         outcome.keep_first_failure(token_secret);
-        let features = Box::pin(self.apply_features(store, after, &outcome, shards, restore)).await?;
+        let features = Box::pin(self.apply_features(store, &valid, &objects, &outcome, shards, restore)).await?;
 
         if !valid.is_paused() {
             let mut events = change_events(&objects, &outcome);
             events.extend(restore_if_empty::event(store, &observed).filter(|_| !outcome.changes.is_empty()));
             record(&self.cluster, store, events).await;
         }
-        Ok(Pass { validation: Ok(valid), observed: objects, evidence, outcome, features })
+        Ok(Pass { validation: Ok(valid), observed: objects, outcome, features })
     }
 
     /// Writes the KvsStores of the further shards.
     async fn apply_shards(
         &self,
         store: &KvsStore,
-        facts: Facts<'_>,
+        valid: &ValidStore,
+        observed: &Observed,
         shards: Option<Shards>,
         outcome: &mut Outcome,
     ) -> Summary {
         let Some(mut shards) = shards else { return Summary::default() };
-        let Facts { valid, observed, evidence } = facts;
 
-        let is_stable = shards::is_stable(observed, evidence) && outcome.failure.is_none();
+        let is_stable = shards::is_stable(observed) && outcome.failure.is_none();
         if !outcome.is_blocked() {
-            let is_turn = is_stable && evidence.hold(valid, observed).is_none();
+            let is_turn = is_stable && Hold::find(valid, observed).is_none();
             outcome.keep_first_failure(shards.apply(&self.cluster, store, valid, observed, is_turn).await);
         }
         shards.summary(&self.observer, store, valid, is_stable)
@@ -220,7 +215,8 @@ impl StoreReconciler {
     async fn apply_features(
         &self,
         store: &KvsStore,
-        facts: Facts<'_>,
+        valid: &ValidStore,
+        observed: &Observed,
         outcome: &Outcome,
         shards: Summary,
         restore: Option<Restore>,
@@ -229,21 +225,21 @@ impl StoreReconciler {
         let mut parts = Vec::new();
         let mut restorable = archive::Restorable::default();
         if !outcome.is_blocked() {
-            let has_pods = shards.has_pods || !facts.observed.pods.is_empty();
-            let (archiving, range) = Box::pin(archive::reconcile(cluster, store, facts, has_pods)).await?;
+            let has_pods = shards.has_pods || !observed.pods.is_empty();
+            let (archiving, range) = Box::pin(archive::reconcile(cluster, store, valid, observed, has_pods)).await?;
             parts.push(archiving);
             restorable = range;
-            parts.push(tokens::reconcile(observer, store, facts).await?);
+            parts.push(tokens::reconcile(observer, store, valid, observed).await?);
             parts.push(in_place::reconcile(observer, store, restore.as_ref(), has_pods).await?);
         }
 
-        let (standby, followed_until) = Box::pin(hand_over::reconcile(cluster, store, facts)).await;
+        let (standby, followed_until) = Box::pin(hand_over::reconcile(cluster, store, valid, observed)).await;
         parts.push(standby);
         Ok(Features { shards, parts, followed_until, restorable, restore })
     }
 
     fn report(&self, store: &KvsStore, pass: &Pass) -> Report {
-        let Pass { validation, observed, evidence, outcome, features } = pass;
+        let Pass { validation, observed, outcome, features } = pass;
         let input = StatusInput {
             store,
             validation: validation.as_ref().map_err(Vec::as_slice),
@@ -252,7 +248,7 @@ impl StoreReconciler {
             is_crd_outdated: self.has_partial_status(store),
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
         };
-        describe(&input, evidence, features)
+        status::report(&input, features)
     }
 
     async fn write_status(&self, store: &KvsStore, status: &KvsStoreStatus) -> Result<(), Error> {
@@ -279,7 +275,8 @@ impl StoreReconciler {
 
 /// The time until the next reconcile if no watch triggers it earlier.
 fn next_reconcile(pass: &Pass, is_progressing: bool) -> Duration {
-    let Pass { validation, observed, evidence, outcome, features: Features { shards, parts, .. } } = pass;
+    let Pass { validation, observed, outcome, features: Features { shards, parts, .. } } = pass;
+    let evidence = &observed.evidence;
     let valid = validation.as_ref().ok();
     let has_several = valid.is_some_and(|valid| valid.group.is_some() || valid.spec.replicas > 1);
     let waits = observed.source.problem().is_some()

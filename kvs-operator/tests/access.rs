@@ -147,7 +147,7 @@ fn reported(store: &KvsStore, secrets: Secrets, second: i64) -> Report {
     let validation = validate(store, &settings());
     let set = support::stateful_set(validation.as_ref().unwrap(), &Observed::default());
     let observed = Observed { stateful_set: Some(set), secrets, ..Observed::default() };
-    decisions::describe(&StatusInput {
+    decisions::report(&StatusInput {
         store,
         observed: &observed,
         validation: validation.as_ref().map_err(Vec::as_slice),

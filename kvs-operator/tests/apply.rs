@@ -13,7 +13,7 @@ use kvs_operator::store::secrets::Secrets;
 use kvs_operator::telemetry::metrics::Metrics;
 use serde_json::{Value, json};
 use support::api_server::ApiServer;
-use support::decisions::write_objects;
+use support::decisions::apply;
 use support::{store_with, valid};
 
 const CONFIG: &str = "/api/v1/namespaces/shop/configmaps/orders-config";
@@ -45,7 +45,7 @@ impl Fixture {
 
     async fn apply(&mut self, spec: &str) -> Outcome {
         self.observed.stateful_set = self.server.get(SET).map(|set| serde_json::from_value(set).unwrap());
-        let applied = write_objects(&self.cluster, &valid(&store_with(spec)), &self.observed).await;
+        let applied = apply(&self.cluster, &valid(&store_with(spec)), &self.observed).await;
         self.observed = applied.objects;
         applied.outcome
     }
@@ -96,7 +96,7 @@ async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() 
         fixture.server.edit(SET, |set| set["status"] = json!({"replicas": 1, "readyReplicas": 0}));
         fixture.observed.stateful_set = serde_json::from_value(fixture.server.get(SET).unwrap()).unwrap();
         fixture.server.edit(SET, |set| set["status"]["readyReplicas"] = json!(1));
-        let applied = write_objects(&fixture.cluster, &valid(&store_with(spec)), &fixture.observed).await;
+        let applied = apply(&fixture.cluster, &valid(&store_with(spec)), &fixture.observed).await;
         let observed = json!(applied.objects.stateful_set);
         assert_eq!(observed["status"]["readyReplicas"], 0, "{spec}");
         assert_eq!(observed["spec"], fixture.server.get(SET).unwrap()["spec"], "{spec}");
@@ -112,7 +112,7 @@ async fn a_stateful_set_that_is_deleted_during_a_reconcile_does_not_return_with_
     assert_eq!(write.body["metadata"]["uid"], SET, "the API server creates no object with a uid");
 
     let mut after = Fixture::new();
-    write_objects(&after.cluster, &valid(&store_with(spec)), &before.observed).await;
+    apply(&after.cluster, &valid(&store_with(spec)), &before.observed).await;
     after.apply(spec).await;
     assert_eq!(after.server.get(SET).unwrap()["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"], "new");
 }
@@ -241,7 +241,7 @@ async fn an_orphaned_service_is_adopted_only_by_its_own_store() {
     fixture.server.edit(PEERS, |service| service["metadata"]["ownerReferences"] = json!([]));
     let mut other = store_with("{}");
     (other.metadata.name, other.metadata.uid) = (Some("orders-peers".into()), Some("other".into()));
-    let outcome = write_objects(&fixture.cluster, &valid(&other), &Observed::default()).await.outcome;
+    let outcome = apply(&fixture.cluster, &valid(&other), &Observed::default()).await.outcome;
     assert_eq!(outcome.conflicts.iter().map(|conflict| conflict.name.as_str()).collect::<Vec<_>>(), ["orders-peers"]);
     assert_eq!(fixture.server.writes(), [""; 0]);
     assert_eq!(fixture.writes("{}").await, ["apply services/orders-peers"]);

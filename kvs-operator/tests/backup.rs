@@ -12,12 +12,11 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
-use kvs_operator::backup::plan::{self, Evidence, Facts, Observed, PodResult, Prerequisites, Step};
+use kvs_operator::backup::plan::{Observed, PodResult, Prerequisites, Step, plan};
 use kvs_operator::backup::report::Report;
 use kvs_operator::backup::schedule;
 use kvs_operator::backup::status;
-use kvs_operator::crd::{KvsBackup, KvsBackupSchedule, KvsBackupStatus, KvsStore, KvsStoreStatus, Restored};
-use kvs_operator::runtime::reporter::Event;
+use kvs_operator::crd::{KvsBackup, KvsBackupSchedule, KvsStore, KvsStoreStatus, Restored};
 use kvs_operator::store::secrets::{Certificate, Secrets};
 use kvs_operator::store::validate::validate;
 use kvs_protocol::backup_record::BackupReport;
@@ -57,20 +56,12 @@ pub(crate) fn serving(spec: &str) -> KvsStore {
 }
 
 pub(crate) fn prerequisites(store: KvsStore) -> Prerequisites {
-    let validation = validate(&store, &support::settings());
-    Prerequisites { store: Some((store, validation)), has_claim: true, secrets: Secrets::default() }
+    let validation = validate(&store, &support::golden_settings());
+    Prerequisites { store: Some((store, validation)), target_problem: None, secrets: Secrets::default() }
 }
 
 pub(crate) fn observed(prerequisites: Prerequisites) -> Observed {
     Observed { prerequisites: Some(prerequisites), ..Observed::default() }
-}
-
-fn next_step(observed: &Observed, backup: &KvsBackup) -> Step {
-    plan::next_step(Facts { backup, observed, evidence: &Evidence::default() })
-}
-
-fn describe(backup: &KvsBackup, observed: &Observed, step: &Step, now: Timestamp) -> (KvsBackupStatus, Option<Event>) {
-    status::describe(Facts { backup, observed, evidence: &Evidence::default() }, step, now)
 }
 
 fn decide(
@@ -79,12 +70,12 @@ fn decide(
     stores: &[Arc<KvsStore>],
     now: Timestamp,
 ) -> schedule::Plan {
-    schedule::decide(schedule::Facts { schedule, backups, stores, target_problem: None }, now)
+    schedule::plan(schedule, schedule::Observed { backups, stores, target_problem: None }, now)
 }
 
 /// Builds the Job for `backup`, and sets its status to `status`.
 fn job(backup: &KvsBackup, status: serde_json::Value) -> Job {
-    let Step::Start(mut job) = next_step(&observed(prerequisites(serving("{}"))), backup) else {
+    let Step::Start(mut job) = plan(backup, &observed(prerequisites(serving("{}")))) else {
         panic!("expected Step::Start")
     };
     job.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T02:00:01Z")).unwrap();
@@ -110,8 +101,8 @@ fn report() -> PodResult {
 
 /// Returns the reason of the `Complete` condition, and whether the `Failed` condition is true.
 fn state_of(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
-    let step = next_step(observed, backup);
-    let (status, _) = describe(backup, observed, &step, now());
+    let step = plan(backup, observed);
+    let (status, _) = status::report(backup, observed, &step, now());
     let complete = status.conditions.iter().find(|condition| condition.type_ == "Complete").unwrap();
     (complete.reason.clone(), status.says("Failed"))
 }
@@ -130,7 +121,7 @@ fn jobs_match_their_golden_files() {
         if store == SECURED {
             prerequisites.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
         }
-        let Step::Start(job) = next_step(&observed(prerequisites), &backup) else { panic!("{file}: it starts") };
+        let Step::Start(job) = plan(&backup, &observed(prerequisites)) else { panic!("{file}: it starts") };
         let text = serde_yaml::to_string(&job).unwrap();
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden-jobs").join(file);
         if std::env::var_os("KVS_FIX").is_some() {
@@ -160,7 +151,7 @@ fn without_a_ca_the_job_trusts_the_stores_certificate_and_gets_no_private_key() 
         secrets: Secrets { token: None, certificate: Some(Ok(certificate(false))) },
         ..prerequisites(serving("{tls: {mode: Server, secretName: orders-tls}}"))
     };
-    let Step::Start(job) = next_step(&observed(no_ca), &monday()) else { panic!("it starts") };
+    let Step::Start(job) = plan(&monday(), &observed(no_ca)) else { panic!("it starts") };
     let job = json!(job).to_string();
     assert!(
         job.contains("--tls-ca=/etc/kvs-tls/tls.crt") && !job.contains("ca.crt") && !job.contains("tls.key"),
@@ -191,16 +182,16 @@ fn each_missing_prerequisite_has_its_own_reason() {
         (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", &["sled"], true),
     ] {
         let observed = observed(prerequisites);
-        let step = next_step(&observed, &monday);
+        let step = plan(&monday, &observed);
         assert!(matches!((&step, is_final), (Step::Wait(_), false) | (Step::Refuse(_), true)), "{reason}: {step:?}");
-        let (status, event) = describe(&monday, &observed, &step, now());
+        let (status, event) = status::report(&monday, &observed, &step, now());
         assert_eq!(status.conditions[0].reason, reason);
         let message = &status.conditions[0].message;
         assert!(names.iter().all(|name| message.contains(name)), "{message}");
         assert_eq!(status.is_final(), is_final, "{reason}");
         assert!(event.unwrap().severity == EventType::Warning, "{reason}");
         let again = KvsBackup { status: Some(status.clone()), ..monday.clone() };
-        let (second, event) = describe(&again, &observed, &next_step(&observed, &again), at("2026-12-01T03:00:00Z"));
+        let (second, event) = status::report(&again, &observed, &plan(&again, &observed), at("2026-12-01T03:00:00Z"));
         if !is_final {
             assert_eq!((second, event), (status, None), "{reason}: the status is unchanged");
         }
@@ -210,7 +201,7 @@ fn each_missing_prerequisite_has_its_own_reason() {
 #[test]
 fn the_status_of_a_backup_follows_its_job() {
     let monday = monday();
-    let look = |status, pod_result| Observed { job: Some(job(&monday, status)), pod_result, prerequisites: None };
+    let look = |status, pod_result| Observed { job: Some(job(&monday, status)), pod_result, ..Observed::default() };
     let failed = || Some(PodResult::Failed("cannot connect".into()));
     assert_eq!(state_of(&monday, &look(json!({}), None)), ("Running".into(), false));
     assert_eq!(state_of(&monday, &look(json!({}), failed())), ("Retrying".into(), false));
@@ -228,7 +219,7 @@ fn the_status_of_a_backup_follows_its_job() {
     assert_eq!(state_of(&monday, &look(ended("Failed"), None)), ("BackupFailed".into(), true));
 
     let whole = look(ended("Complete"), Some(report()));
-    let (status, event) = describe(&monday, &whole, &next_step(&whole, &monday), now());
+    let (status, event) = status::report(&monday, &whole, &plan(&monday, &whole), now());
     assert!(status.says("Complete") && !status.says("Failed"));
     let event = event.unwrap();
     assert!(event.severity == EventType::Normal && event.note.contains("orders/monday-99999999"), "{event:?}");
@@ -240,8 +231,8 @@ fn the_status_of_a_backup_follows_its_job() {
     // A final status never changes, even if the Job is deleted.
     let done = KvsBackup { status: Some(status.clone()), ..monday };
     let gone = observed(Prerequisites::default());
-    assert!(matches!(next_step(&gone, &done), Step::Nothing));
-    assert_eq!(describe(&done, &gone, &Step::Nothing, now()), (status, None));
+    assert!(matches!(plan(&done, &gone), Step::Nothing));
+    assert_eq!(status::report(&done, &gone, &Step::Nothing, now()), (status, None));
 }
 
 #[test]
@@ -249,8 +240,8 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
     let monday = monday();
     let made_at = "2026-10-01T02:00:07Z".parse().ok();
     let pod_result = Some(PodResult::Report(Report { made_at, ..report_of("monday-11111111") }));
-    let found = Observed { job: Some(job(&monday, ended("Complete"))), pod_result, prerequisites: None };
-    let (status, event) = describe(&monday, &found, &next_step(&found, &monday), now());
+    let found = Observed { job: Some(job(&monday, ended("Complete"))), pod_result, ..Observed::default() };
+    let (status, event) = status::report(&monday, &found, &plan(&monday, &found), now());
     assert!(status.says("Complete"), "a store can be restored from the backup");
     assert_eq!((status.conditions[0].reason.as_str(), event.unwrap().severity), ("BackupFound", EventType::Warning));
     for words in ["orders/monday-11111111", "4096 bytes", "2026-10-01T02:00:07Z", "storeId 1111", "not overwritten"] {
@@ -266,7 +257,7 @@ fn a_backup_that_an_earlier_kvs_backup_made_is_reported_and_not_overwritten() {
 fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     let mut monday = monday();
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-12-01T00:00:00Z")).unwrap();
-    let started = |spec: &str| match next_step(&observed(prerequisites(support::store_with(spec))), &monday) {
+    let started = |spec: &str| match plan(&monday, &observed(prerequisites(support::store_with(spec)))) {
         Step::Start(job) => job.spec.unwrap().template.spec.unwrap(),
         step => panic!("{spec}: {step:?}"),
     };
@@ -287,17 +278,17 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
     }
     // If the Job finds no backup, the KvsBackup does not fail, and the search is repeated.
     let Step::Start(mut search) =
-        next_step(&observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))), &monday)
+        plan(&monday, &observed(prerequisites(support::store_with("{bootstrap: {backupRef: {name: monday}}}"))))
     else {
         panic!("it starts")
     };
     search.status = Some(serde_json::from_value(ended("Failed")).unwrap());
     let pod_result = Some(PodResult::Failed("/backups/orders holds no backup of this name".into()));
-    let found_nothing = Observed { job: Some(*search), pod_result, prerequisites: None };
+    let found_nothing = Observed { job: Some(*search), pod_result, ..Observed::default() };
     assert_eq!(state_of(&monday, &found_nothing), ("BackupNotFound".into(), false));
     let other = support::store_with("{bootstrap: {backupRef: {name: sunday}}}");
     assert!(
-        matches!(next_step(&observed(prerequisites(other)), &monday), Step::Wait(problem) if problem.reason == "StoreNotAvailable")
+        matches!(plan(&monday, &observed(prerequisites(other))), Step::Wait(problem) if problem.reason == "StoreNotAvailable")
     );
 }
 
@@ -305,8 +296,8 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
 fn a_job_without_a_pod_is_reported_after_a_minute() {
     let monday = monday();
     let look = |status, now| {
-        let observed = Observed { job: Some(job(&monday, status)), pod_result: None, prerequisites: None };
-        let (status, event) = describe(&monday, &observed, &next_step(&observed, &monday), at(now));
+        let observed = Observed { job: Some(job(&monday, status)), ..Observed::default() };
+        let (status, event) = status::report(&monday, &observed, &plan(&monday, &observed), at(now));
         let complete = &status.conditions[0];
         (
             complete.reason.clone(),
@@ -326,11 +317,11 @@ fn a_job_without_a_pod_is_reported_after_a_minute() {
 #[test]
 fn a_job_of_another_owner_is_a_name_conflict() {
     let monday = monday();
-    let look = |job: Job| Observed { job: Some(job), pod_result: None, prerequisites: None };
+    let look = |job: Job| Observed { job: Some(job), ..Observed::default() };
     let mut other = job(&monday, json!({}));
-    assert!(matches!(next_step(&look(other.clone()), &monday), Step::Nothing));
+    assert!(matches!(plan(&monday, &look(other.clone())), Step::Nothing));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
-    assert!(matches!(next_step(&look(other), &monday), Step::Wait(problem) if problem.reason == "NameTaken"));
+    assert!(matches!(plan(&monday, &look(other)), Step::Wait(problem) if problem.reason == "NameTaken"));
 }
 
 pub(crate) fn nightly(spec: &str) -> KvsBackupSchedule {
@@ -399,8 +390,8 @@ fn a_backup_whose_report_is_missing_does_not_block_the_next() {
     let schedule = nightly("keep: {last: 2}");
     let made = |backup: &KvsBackup| decide(&schedule, std::slice::from_ref(backup), &[], now());
     assert!(made(&lost).create.is_none(), "one at a time");
-    let observed = Observed { job: Some(job(&lost, ended("Complete"))), pod_result: None, prerequisites: None };
-    lost.status = Some(describe(&lost, &observed, &Step::Nothing, now()).0);
+    let observed = Observed { job: Some(job(&lost, ended("Complete"))), ..Observed::default() };
+    lost.status = Some(status::report(&lost, &observed, &Step::Nothing, now()).0);
     let plan = made(&lost);
     assert_eq!(plan.create.unwrap().name_any(), "nightly-202612010200");
     assert!(plan.delete.is_empty(), "a recreated Job finds the data");
@@ -413,7 +404,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     monday.metadata.creation_timestamp = serde_json::from_value(json!("2026-11-30T02:00:00Z")).unwrap();
     let nothing = observed(Prerequisites::default());
     let look = |backup: &KvsBackup, observed: &Observed, now: &str| {
-        let (status, event) = describe(backup, observed, &next_step(observed, backup), at(now));
+        let (status, event) = status::report(backup, observed, &plan(backup, observed), at(now));
         (status.says("Failed"), event.unwrap())
     };
     assert_eq!(look(&monday, &nothing, "2026-12-01T01:59:59Z").1.reason, "StoreMissing");
@@ -423,7 +414,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     // A backup also fails if an unrelated Job has the name that the backup's Job needs for 24 hours.
     let mut other = job(&monday, json!({}));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
-    let taken = Observed { job: Some(other), pod_result: None, prerequisites: None };
+    let taken = Observed { job: Some(other), ..Observed::default() };
     assert!(!look(&monday, &taken, "2026-12-01T01:00:00Z").0);
     assert!(look(&monday, &taken, "2026-12-01T02:00:00Z").0);
 
@@ -622,7 +613,7 @@ fn a_schedule_that_makes_no_backups_is_not_healthy() {
     };
     let ended = |day, observed: Observed| {
         let backup = KvsBackup { status: None, ..of_day(day, "Complete") };
-        KvsBackup { status: Some(describe(&backup, &observed, &next_step(&observed, &backup), now()).0), ..backup }
+        KvsBackup { status: Some(status::report(&backup, &observed, &plan(&backup, &observed), now()).0), ..backup }
     };
     let waiting = ended(30, observed(prerequisites(serving("{desiredState: Hibernated}"))));
     let failed = ended(29, observed(prerequisites(serving("{engine: sled}"))));

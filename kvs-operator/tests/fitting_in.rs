@@ -15,7 +15,7 @@ use support::{decisions, settings, stateful_set, store_with, valid};
 
 fn manifests(spec: &str) -> Vec<Manifest> {
     let kinds = KnownKinds { certificates: true, pod_monitors: true };
-    decisions::manifests(&valid(&store_with(spec)), &Observed { kinds, ..Observed::default() })
+    decisions::build(&valid(&store_with(spec)), &Observed { kinds, ..Observed::default() })
 }
 
 fn pod(store: &KvsStore) -> Value {

@@ -13,8 +13,6 @@ use crate::support::store_with;
 
 const ARCHIVER: &str = "/apis/apps/v1/namespaces/shop/deployments/orders-archiver";
 const ARCHIVE: &str = "archive: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}}}}";
-const OF_0_6: &str = include_str!("released/archiver-0.6.0.yaml");
-const OF_0_7: &str = include_str!("released/archiver-0.7.0.yaml");
 
 struct World {
     server: Arc<ApiServer>,
@@ -104,39 +102,6 @@ async fn a_stopped_store_says_why_its_restore_does_not_advance() {
     );
 }
 
-#[tokio::test]
-async fn an_older_archiver_gets_the_files_of_the_keys_only_with_another_change() {
-    let world = World::new(&format!("{{{ARCHIVE}}}"));
-    let has_files = async || {
-        world.reconcile("Archiving").await;
-        world.server.get(ARCHIVER).unwrap().to_string().contains("KVS_BUCKET_KEYS_DIR")
-    };
-    assert!(has_files().await && has_files().await);
-    world.server.edit(ARCHIVER, |archiver| {
-        archiver["spec"]["strategy"] = json!({"type": "Recreate"});
-        let pod = &mut archiver["spec"]["template"]["spec"];
-        pod["containers"][0].as_object_mut().unwrap().remove("readinessProbe");
-        pod.as_object_mut().unwrap().remove("tolerations");
-        for list in ["/volumes", "/containers/0/volumeMounts", "/containers/0/env"] {
-            archiver["spec"]["template"]["spec"].pointer_mut(list).unwrap().as_array_mut().unwrap().pop();
-        }
-        archiver["status"] = json!({"availableReplicas": 1});
-    });
-    assert!(!has_files().await);
-    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("36h"));
-    assert!(has_files().await);
-}
-
-/// A store with a `podTemplate`, and the archiver that a released operator has built for it.
-fn released_archiver(fixture: &str, available_replicas: u8) -> (World, Value) {
-    let released: Value = serde_yaml::from_str(fixture).unwrap();
-    let world = World::new(&released["spec"].to_string());
-    let mut archiver = released["archiver"].clone();
-    archiver["status"] = json!({"availableReplicas": available_replicas});
-    world.server.put(ARCHIVER, archiver);
-    (world, released["archiver"]["spec"]["template"].clone())
-}
-
 impl World {
     async fn archiver_template(&self) -> Value {
         self.reconcile("Archiving").await;
@@ -145,36 +110,26 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_released_archiver_that_works_restarts_only_when_the_user_changes_something() {
-    let (world, released) = released_archiver(OF_0_6, 1);
-    for _ in 0..2 {
-        assert_eq!(world.archiver_template().await, released);
-    }
+async fn the_archiver_of_the_previous_release_restarts_only_when_the_user_changes_it() {
+    let released: Value = serde_yaml::from_str(include_str!("released/archiver-0.9.0.yaml")).unwrap();
+    let world = World::new(&released["spec"].to_string());
+    let template = &released["archiver"]["spec"]["template"];
+    world.server.put(ARCHIVER, released["archiver"].clone());
+    assert_eq!(world.archiver_template().await, *template);
+
     world.server.edit(STORE, |store| store["spec"]["archive"]["restoreIfEmpty"] = json!(true));
-    assert_eq!(world.archiver_template().await, released);
+    assert_eq!(world.archiver_template().await, *template);
     world.server.edit(STORE, |store| store["spec"]["podTemplate"]["spec"]["priorityClassName"] = json!("high"));
-    let changed = world.archiver_template().await;
-    assert_eq!(changed["spec"]["priorityClassName"], "high");
-    assert!(changed.to_string().contains("HTTPS_PROXY"), "{changed}");
+    assert_eq!(world.archiver_template().await["spec"]["priorityClassName"], "high");
 }
 
 #[tokio::test]
-async fn a_released_archiver_that_does_not_run_gets_the_settings_of_the_members() {
-    let (world, _) = released_archiver(OF_0_6, 0);
-    assert_eq!(world.archiver_template().await["spec"]["tolerations"][2]["key"], "dedicated");
-}
-
-#[tokio::test]
-async fn the_probe_the_tolerations_and_the_strategy_arrive_with_the_next_change() {
-    let (world, released) = released_archiver(OF_0_7, 1);
-    let strategy = || world.server.get(ARCHIVER).unwrap()["spec"]["strategy"]["type"].take();
-    for _ in 0..2 {
-        assert_eq!((world.archiver_template().await, strategy()), (released.clone(), json!("Recreate")));
-    }
-    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("36h"));
+async fn the_archiver_of_a_bucket_leaves_a_dead_node() {
+    let world = World::new(&format!("{{{ARCHIVE}}}"));
     let pod = world.archiver_template().await["spec"].take();
     assert_eq!(pod["containers"][0]["readinessProbe"]["exec"]["command"], json!(["/kvs-client", "--version"]));
-    assert_eq!((&pod["tolerations"][1]["tolerationSeconds"], strategy()), (&json!(5), json!("RollingUpdate")));
+    assert_eq!(pod["tolerations"][1]["tolerationSeconds"], 5);
+    assert_eq!(world.server.get(ARCHIVER).unwrap()["spec"]["strategy"]["type"], "RollingUpdate");
 }
 
 #[tokio::test]

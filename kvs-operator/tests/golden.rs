@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::{KnownKinds, Observed};
+use kvs_operator::store::validate::validate;
 
 /// The directory that contains the golden test cases.
 fn golden() -> PathBuf {
@@ -56,8 +57,8 @@ fn manifests_match_their_golden_files() {
         let directory = entry.unwrap().path();
         let case = directory.file_name().unwrap().to_string_lossy().into_owned();
         let store = support::store(&fs::read_to_string(directory.join("store.yaml")).unwrap());
-        let valid = support::valid(&store);
-        let manifests = decisions::manifests(&valid, &Observed { kinds: kinds(&case), ..Observed::default() });
+        let valid = validate(&store, &support::golden_settings()).unwrap();
+        let manifests = decisions::build(&valid, &Observed { kinds: kinds(&case), ..Observed::default() });
         let mut made: Vec<String> = manifests.iter().map(|manifest| file_name(manifest).to_owned()).collect();
         made.sort();
         assert!(made.len() >= 5, "{case}: a new store needs every object");

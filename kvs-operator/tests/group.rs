@@ -5,13 +5,13 @@ use crate::support;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kvs_operator::store::group::Group;
 use kvs_operator::store::member_poller::Reports;
 use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::ValidStore;
+use kvs_resources::group::Group;
 use serde_json::json;
-use support::decisions::pod_to_replace;
+use support::decisions::next_restart;
 use support::{stateful_set, store_with, valid};
 
 fn wanted(spec: &str) -> ValidStore {
@@ -96,11 +96,11 @@ fn the_first_member_serves_until_the_others_have_started() {
     let mut pods = vec![pod(0, "old", true), pod(1, "new", false), pod(2, "new", false)];
     pods[2].status = None;
     let mut observed = Observed { stateful_set: Some(set), pods, ..Observed::default() };
-    assert_eq!(pod_to_replace(&store, &observed), None, "a pod has no node yet");
+    assert_eq!(next_restart(&store, &observed), None, "a pod has no node yet");
     let undone = ValidStore { members: 3, group: Some(1), ..wanted("{replicas: 1}") };
-    assert_eq!(pod_to_replace(&undone, &observed).as_deref(), Some("orders-0"));
+    assert_eq!(next_restart(&undone, &observed).as_deref(), Some("orders-0"));
     observed.pods[2] = pod(2, "new", false);
-    assert_eq!(pod_to_replace(&store, &observed).as_deref(), Some("orders-0"));
+    assert_eq!(next_restart(&store, &observed).as_deref(), Some("orders-0"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
         let pods = (0..).zip(pods).map(|(ordinal, (revision, is_ready))| pod(ordinal, revision, is_ready)).collect();
         let reports = Reports { group, ..Reports::default() };
         let observed = Observed { stateful_set: Some(set.clone()), pods, reports, ..Observed::default() };
-        pod_to_replace(store, &observed)
+        next_restart(store, &observed)
     };
     let (old, new) = (("old", true), ("new", true));
     let all = [0, 1, 2];

@@ -2,7 +2,6 @@
 //! linker runs only once.
 
 mod access;
-mod aliases;
 mod apply;
 mod backup;
 mod cases;
@@ -11,9 +10,9 @@ mod fitting_in;
 mod going_back;
 mod golden;
 mod group;
+mod old_release;
 mod pods;
 mod previous;
-mod re_exports;
 mod reconcile;
 mod reconcile_backups;
 mod restore;
@@ -22,4 +21,3 @@ mod shards;
 mod status;
 mod support;
 mod volumes;
-mod wrappers;

@@ -17,8 +17,7 @@ use support::{decisions, stateful_set, store_with, valid};
 
 /// The store's managed resource of this kind, if it has one.
 fn object<K: DeserializeOwned>(store: &ValidStore, kind: ManagedKind) -> Option<K> {
-    let manifest =
-        decisions::manifests(store, &Observed::default()).into_iter().find(|manifest| manifest.kind == kind)?;
+    let manifest = decisions::build(store, &Observed::default()).into_iter().find(|manifest| manifest.kind == kind)?;
     Some(serde_json::from_value(manifest.body).unwrap())
 }
 

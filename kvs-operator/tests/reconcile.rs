@@ -180,9 +180,7 @@ async fn a_failing_template_is_replaced_by_the_working_one_and_the_status_shows_
 
 #[tokio::test]
 async fn a_refused_secret_is_reported_and_no_pod_starts() {
-    for (spec, has_service) in
-        [("{auth: {mode: Token, generateToken: true}}", true), ("{shards: 1, image: 'kvs-server:0.7.0'}", false)]
-    {
+    for (spec, has_service) in [("{auth: {mode: Token, generateToken: true}}", true), ("{shards: 1}", false)] {
         let fixture = Fixture::new(spec);
         fixture.server.refuse(|call| (call.object == "shop/secrets").then_some(403));
 

@@ -177,8 +177,8 @@ fn removing_the_init_container_restarts_no_pod() {
 #[test]
 fn a_store_is_restored_from_a_directory_without_a_kvs_backup() {
     let spec = "{bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday-11111111}}}";
-    let directory = store_with(spec).spec.bootstrap.unwrap().persistent_volume_claim.unwrap();
-    let found = BootstrapSource::of_directory(&directory, None);
+    let bootstrap = store_with(spec).spec.bootstrap.unwrap();
+    let found = BootstrapSource::of_location("orders", &bootstrap, None);
     let mut live = Observed { source: found.clone(), ..Observed::default() };
     let mut set = stateful_set(&valid(&store_with(spec)), &live);
     set.metadata.uid = Some(SET_UID.into());
@@ -193,7 +193,10 @@ fn a_store_is_restored_from_a_directory_without_a_kvs_backup() {
     let restored = found.restored(set, &[pod(&live, "Running", Some(0))]).unwrap();
     let expected = json!({"claimName": "backups", "path": "orders/monday-11111111"});
     assert_eq!(serde_json::to_value(&restored).unwrap(), expected);
-    assert_eq!(BootstrapSource::of_directory(&directory, Some(&restored)), BootstrapSource::Restored(restored));
+    assert_eq!(
+        BootstrapSource::of_location("orders", &bootstrap, Some(&restored)),
+        BootstrapSource::Restored(restored)
+    );
 }
 
 /// A cluster in which the restore of a backup in this bucket has begun.

@@ -77,7 +77,7 @@ async fn another_number_changes_the_configuration_but_not_the_pods() {
     let members = [0, 1, 2].map(|ordinal| format!("orders-s2-{ordinal}.orders-s2-peers.shop.svc:4001")).join("+");
     let groups = || orders.settings("shard.yaml").unwrap().groups.unwrap().0;
     assert_eq!((orders.count(), &groups()[2]), (Some(3), &format!("orders-s2.shop.svc:6379={members}")));
-    assert_eq!(orders.settings("config.yaml"), None, "a pod with the old template may have an older server");
+    assert_eq!(orders.settings("config.yaml"), None, "a pod with the old template may have no group");
 
     assert_eq!(orders.reconcile(2).await, [""; 0]);
     assert_eq!((orders.count(), groups().len()), (Some(2), 3), "the last shard may have slots");
@@ -113,10 +113,9 @@ async fn a_store_with_the_name_of_a_shard_is_left_alone() {
 }
 
 #[test]
-fn shards_are_refused_with_an_old_image_and_are_kept_while_others_run() {
+fn shards_are_kept_while_others_run() {
     let fields =
         |store| validate(&store, &settings()).unwrap_err().into_iter().map(|error| error.field).collect::<Vec<_>>();
-    assert_eq!(fields(store_with("{shards: 1, image: 'kvs-server:0.3.0'}")), ["spec.image"]);
     let mut store = store_with("{}");
     store.status = serde_json::from_value(json!({"shards": {"count": 1, "active": 2}})).unwrap();
     assert_eq!(fields(store), ["spec.shards"]);

@@ -23,7 +23,7 @@ use support::{decisions, settings, store_with};
 /// Builds the status of a store with these existing objects.
 fn reported(store: &KvsStore, observed: &Observed, outcome: &Outcome, second: i64) -> Report {
     let validation = validate(store, &settings());
-    decisions::describe(&StatusInput {
+    decisions::report(&StatusInput {
         store,
         observed,
         validation: validation.as_ref().map_err(Vec::as_slice),
@@ -120,7 +120,7 @@ fn conditions_follow_creation_readiness_and_a_rollout() {
     assert_eq!(condition(&second.status, "Ready"), ("True", "AllMembersReady", 110));
     assert_eq!(condition(&second.status, "SpecAccepted"), ("True", "Accepted", 100), "the transition time is kept");
     assert_eq!(second.status.endpoints.as_ref().unwrap().client, "orders.shop.svc:4000");
-    assert_eq!(second.status.version.as_deref(), Some("0.1.0"));
+    assert_eq!(second.status.version.as_deref(), Some(env!("CARGO_PKG_VERSION")));
     assert_eq!(events(&second), [(EventType::Normal, "Ready")]);
 
     store.status = Some(second.status.clone());

@@ -25,7 +25,6 @@ pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 const NO_SPACE: [&str; 3] = ["no space left", "os error 28", "disk quota exceeded"];
 
 /// Precedes the size in the message of a restore that found too little space.
-#[doc(hidden)]
 pub const NEEDED_VOLUME: &str = "the restore needs a volume of about ";
 
 /// The machine-readable reason why a server exited.
@@ -63,7 +62,6 @@ impl TerminationCause {
 }
 
 /// Why a restore has refused its source. The name is also the reason of the operator's condition.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, EnumString, IntoStaticStr)]
 pub enum Refusal {
     /// The directory has no complete backup.
@@ -74,20 +72,6 @@ pub enum Refusal {
     BackupAmbiguous,
     /// The archive can't restore the time.
     TimeNotArchived,
-}
-
-impl Refusal {
-    /// Recognizes the message of a program up to version 0.5.0, which does not name the refusal.
-    #[must_use]
-    pub fn of_older_text(text: &str) -> Option<Self> {
-        let words = [
-            ("holds no complete backup", Self::BackupMissing),
-            ("is a backup of the shards", Self::BackupHasShards),
-            ("cannot choose a backup", Self::BackupAmbiguous),
-            ("cannot go back with the archive", Self::TimeNotArchived),
-        ];
-        words.into_iter().find_map(|(words, refusal)| text.contains(words).then_some(refusal))
-    }
 }
 
 /// Splits `[Detail] text`.
@@ -121,7 +105,6 @@ impl TerminationMessage {
     }
 
     /// The line with a more specific cause: the name of a [`Refusal`], or of a failure of object storage.
-    #[doc(hidden)]
     #[must_use]
     pub fn line_with(&self, detail: Option<&str>) -> String {
         let detail = detail.map(|detail| format!("[{detail}] ")).unwrap_or_default();
@@ -129,14 +112,12 @@ impl TerminationMessage {
     }
 
     /// The more specific cause in a line of [`Self::line_with`].
-    #[doc(hidden)]
     #[must_use]
     pub fn detail(line: &str) -> Option<&str> {
         Some(split_detail(line.split_once(": ")?.1)?.0)
     }
 
     /// The size of the volume that a failed restore asks for, in bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn needed_bytes(&self) -> Option<u64> {
         let mebibytes: u64 = self.text.split_once(NEEDED_VOLUME)?.1.split_once("Mi")?.0.parse().ok()?;

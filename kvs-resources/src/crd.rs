@@ -213,30 +213,27 @@ pub struct KvsStoreSpec {
     #[schemars(range(min = 100, max = 60_000))]
     pub max_script_ms: Option<i32>,
 
-    /// If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. Servers of version 0.4.0 and older
-    /// ignore it. A change restarts the server.
+    /// If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_flush: Option<bool>,
 
-    /// The classes of keyspace notifications that are always on, as in Redis, such as KEA. Servers of version 0.4.0 and
-    /// older ignore it. A change restarts the server.
+    /// The classes of keyspace notifications that are always on, as in Redis, such as KEA. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[Ag$lshzxeKEtdn]{1,14}$"))]
     pub notify_keyspace_events: Option<String>,
 
-    /// If false, busy collections log whole pages, and long strings whole values. That is slower, but servers of the
-    /// versions 0.4.0 to 0.8.0 can still open the data. Set it before an upgrade, if you may go back. A change restarts
+    /// If false, busy collections log whole pages, and long strings whole values. That is slower. A change restarts
     /// the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journals: Option<bool>,
 
     /// The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
-    /// ever evicted. Needs the engine kvs. Servers of version 0.4.0 and older ignore it. A change restarts the server.
+    /// ever evicted. Needs the engine kvs. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<Cache>,
 
     /// The keys whose lengths are metrics, such as queue:default, or db1=celery for database 1. A key has no comma, no
-    /// white space and no *. Servers of version 0.5.0 and older ignore it. A change restarts the server.
+    /// white space and no *. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 64),
@@ -246,7 +243,7 @@ pub struct KvsStoreSpec {
 
     /// Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
     /// prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
-    /// Servers of version 0.9.0 and older have no such default. A change restarts the server.
+    /// Servers of version 0.9.0 have no such default. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 64),
@@ -388,14 +385,12 @@ pub struct KvsStoreSpec {
 
 impl KvsStoreSpec {
     /// Whether `archive.restoreIfEmpty` decides how this store starts. A further shard gets a `bootstrap` instead.
-    #[doc(hidden)]
     pub fn restores_if_empty(&self) -> bool {
         let is_set = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true));
         is_set && self.bootstrap.is_none() && self.shard_of.is_none()
     }
 
     /// Whether the store has `shards`, or is one of the further shards of such a store.
-    #[doc(hidden)]
     pub fn has_shards(&self) -> bool {
         self.shards.is_some() || self.shard_of.is_some()
     }
@@ -403,7 +398,6 @@ impl KvsStoreSpec {
 
 impl KvsStore {
     /// The conditions of the status; empty if the store has no status yet.
-    #[doc(hidden)]
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
@@ -421,20 +415,17 @@ impl KvsStore {
     }
 
     /// Whether the store can be backed up. A sealed store serves no key, but may have writes that its successor lacks.
-    #[doc(hidden)]
     pub fn serves_backups(&self) -> bool {
         let available = find_condition(self.conditions(), ConditionType::Available);
         self.is_available() || available.is_some_and(|found| found.reason == HANDED_OVER)
     }
 
     /// Whether the store waits for a hand-over.
-    #[doc(hidden)]
     pub fn is_standby(&self) -> bool {
         self.conditions().iter().any(|condition| condition.type_ == FOLLOWING)
     }
 
     /// `spec.readyWhenHibernated`, or its default.
-    #[doc(hidden)]
     pub fn is_ready_when_hibernated(&self) -> bool {
         let is_of_helm = self.labels().get("app.kubernetes.io/managed-by").is_some_and(|tool| tool == "Helm");
         let is_of_flux = self.labels().contains_key("kustomize.toolkit.fluxcd.io/name");
@@ -442,13 +433,11 @@ impl KvsStore {
     }
 
     /// The namespace that the store's volumes were created in.
-    #[doc(hidden)]
-    pub fn first_namespace(&self) -> String {
+    pub(crate) fn first_namespace(&self) -> String {
         self.spec.storage.moved_from_namespace.clone().or_else(|| self.namespace()).unwrap_or_default()
     }
 
     /// The store's name as its volumes record it and its servers report it: `namespace/name`.
-    #[doc(hidden)]
     pub fn name_on_volumes(&self) -> String {
         format!("{}/{}", self.first_namespace(), self.name_any())
     }

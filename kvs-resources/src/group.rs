@@ -42,22 +42,26 @@ pub struct GroupMember {
 
 /// Everything that one member reports about its group and about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct View {
+    /// The leader and the members.
     pub group: Group,
+    /// The role of the member.
     pub role: Role,
     /// Whether the member serves clients.
     pub is_ready: bool,
+    /// The member's Raft term.
     pub term: u64,
     /// See [`Replication::last_entry`].
     pub last_entry: Option<(u64, u64)>,
+    /// The members that this one can't reach.
     pub unreachable: Vec<Unreachable>,
     /// Why the member can't found, join or change its group.
     pub problem: Option<String>,
     /// Whether the member's store has keys.
     pub has_keys: bool,
-    /// The last report of the archiver, and whether the archive was late when the member responded.
+    /// The last report of the archiver.
     pub archive: Option<Progress>,
+    /// Whether the archive was late when the member responded.
     pub is_archive_late: bool,
     /// The standby to which the store was handed over.
     pub sealed_for: Option<Successor>,
@@ -65,10 +69,10 @@ pub struct View {
 
 /// The views of the members that have responded, by the names of their pods.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
 pub struct Views<'a>(pub &'a BTreeMap<String, View>);
 
 impl View {
+    /// The view in the report of a member.
     pub fn new(report: Replication, has_keys: bool) -> Self {
         let Replication {
             role,
@@ -104,16 +108,18 @@ impl View {
         }
     }
 
+    /// Whether the member reports a leader.
     pub fn has_leader(&self) -> bool {
         self.group.leader.is_some()
     }
 
+    /// Whether the member has founded or joined a group.
     pub fn has_group(&self) -> bool {
         !self.group.members.is_empty()
     }
 
     /// Whether the member does not vote: it is new, or it has lost its data.
-    pub fn is_learner(&self) -> bool {
+    pub(crate) fn is_learner(&self) -> bool {
         self.role == Role::Learner
     }
 
@@ -185,7 +191,6 @@ impl GroupMember {
 }
 
 /// The name of the pod in a member's address.
-#[doc(hidden)]
 pub fn pod_at(address: &str) -> &str {
     address.split('.').next().unwrap_or_default()
 }
@@ -212,13 +217,11 @@ impl Group {
     }
 
     /// The pods of the voters.
-    #[doc(hidden)]
     pub fn voters(&self) -> impl Iterator<Item = &str> {
         self.members.iter().filter(|member| member.votes).map(|member| pod_at(&member.address))
     }
 
     /// Whether all members are among the first `count` pods of the store.
-    #[doc(hidden)]
     pub fn is_within(&self, store: &str, count: u8) -> bool {
         self.members
             .iter()

@@ -11,14 +11,12 @@ pub fn image_tag(image: &str) -> Option<&str> {
 }
 
 /// Whether an image is unpinned: it has no digest, and its tag is missing or `latest`.
-#[doc(hidden)]
 pub fn is_floating(image: &str) -> bool {
     !image.contains('@') && matches!(image_tag(image), None | Some("latest"))
 }
 
 /// The pull policy of the spec, or else the API server's default for this image. A pod has the policy explicitly, so
 /// that the API server adds no field to its template.
-#[doc(hidden)]
 pub fn pull_policy(spec: &KvsStoreSpec, image: &str) -> ImagePullPolicy {
     let default = if is_floating(image) { ImagePullPolicy::Always } else { ImagePullPolicy::IfNotPresent };
     spec.image_pull_policy.unwrap_or(default)

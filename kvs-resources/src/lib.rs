@@ -1,7 +1,7 @@
 //! The custom resources of Aryavarth KVS, and everything else that both the operator and `kubectl kvs` depend on: the
 //! names of objects, the reasons of conditions, the pods that work beside a store, and the view of a group.
 //!
-//! Invariant: this crate performs no I/O. The crate `kvs-operator` exports its public modules too.
+//! Invariant: this crate performs no I/O.
 
 #![forbid(unsafe_code)]
 
@@ -10,8 +10,6 @@ pub mod group;
 pub mod image;
 pub mod names;
 pub mod pod_layout;
-#[doc(hidden)]
 pub mod pods;
 pub mod quantity;
-#[doc(hidden)]
 pub mod reasons;

@@ -9,9 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReferen
 use kube::Resource;
 use serde_json::{Value, json};
 
-// Aliases with the names of version 0.1.0.
-pub use crate::pod_layout::{DATA_VOLUME, RESTORE_CONTAINER, SERVER_CONTAINER};
-pub use MANAGED_SELECTOR as ALL_CHILDREN;
+use crate::pod_layout::DATA_VOLUME;
 
 /// The operator's name as field manager, event reporter and value of `app.kubernetes.io/managed-by`.
 pub const OPERATOR: &str = "kvs-operator";
@@ -23,10 +21,8 @@ pub const INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label that replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
 pub const STORE: &str = "kvs.aryavarth.io/store";
 /// The label of the members of all shards of a store. Its value is the name of that store.
-#[doc(hidden)]
 pub const SHARD_OF: &str = "kvs.aryavarth.io/shard-of";
 /// The label that selects the archiver among the pods of backups. Its value is the name of the store.
-#[doc(hidden)]
 pub const ARCHIVER: &str = "kvs.aryavarth.io/archiver";
 /// The annotation with a hash of the manifest that the operator last applied.
 pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
@@ -39,13 +35,10 @@ pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 /// The annotation that marks a StatefulSet once its members have formed their Raft group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
 /// The annotation that records a completed restore on the first member's PVC.
-#[doc(hidden)]
 pub const RESTORED: &str = "kvs.aryavarth.io/restored";
 /// The pod label in which Kubernetes records the revision of the pod's template.
-#[doc(hidden)]
 pub const REVISION: &str = "controller-revision-hash";
 /// The label with the zone of a node. Since version 1.35, Kubernetes copies it to the pods of that node.
-#[doc(hidden)]
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 /// The pod annotation that holds a hash of the server's startup configuration.
 pub const CONFIG_HASH: &str = "kvs.aryavarth.io/config-hash";
@@ -81,25 +74,21 @@ pub fn peers_secret(store: &str, uid: &str) -> String {
 }
 
 /// The Secret with which the shards of a store authenticate each other; see [`peers_secret`].
-#[doc(hidden)]
 pub fn shards_secret(store: &str, uid: &str) -> String {
     format!("{store}-shards-{}", uid.split('-').next().unwrap_or_default())
 }
 
 /// The KvsStore of a shard. Shard 0 is the store itself.
-#[doc(hidden)]
 pub fn shard(store: &str, number: i32) -> String {
     if number == 0 { store.to_owned() } else { format!("{store}-s{number}") }
 }
 
 /// The Deployment that archives a store.
-#[doc(hidden)]
 pub fn archiver(store: &str) -> String {
     format!("{store}-archiver")
 }
 
 /// The selector of the archiver's pod.
-#[doc(hidden)]
 pub fn archiver_selector(store: &str) -> String {
     format!("{ARCHIVER}={store}")
 }
@@ -124,7 +113,6 @@ pub fn tls_secret(store: &str) -> String {
 }
 
 /// The Secret with a generated token.
-#[doc(hidden)]
 pub fn token_secret(store: &str) -> String {
     format!("{store}-token")
 }

@@ -34,16 +34,12 @@ pub const PEERS_VOLUME: &str = layout::PEERS_VOLUME;
 /// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
 /// The configuration's file name for the members of a shard.
-#[doc(hidden)]
 pub const SHARDS_CONFIG_FILE: &str = "shard.yaml";
 /// The mount path of the Secret with which the shards authenticate each other. Its entry is `PEERS_KEY`.
-#[doc(hidden)]
 pub const SHARDS_MOUNT: &str = "/etc/kvs-shards";
 /// The name of the volume that is mounted at `SHARDS_MOUNT`.
-#[doc(hidden)]
 pub const SHARDS_VOLUME: &str = "kvs-shards";
 /// The key of the token in a Secret that the operator generates.
-#[doc(hidden)]
 pub const GENERATED_TOKEN_KEY: &str = "token";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
@@ -66,10 +62,8 @@ pub const SERVER_CONTAINER: &str = layout::SERVER_CONTAINER;
 /// The init container that restores a backup.
 pub const RESTORE_CONTAINER: &str = "kvs-restore";
 /// The flag of that container for `archive.restoreIfEmpty`.
-#[doc(hidden)]
 pub const RESTORE_IF_EMPTY_FLAG: &str = "--if-empty";
 /// The container of the archiver.
-#[doc(hidden)]
 pub const ARCHIVER_CONTAINER: &str = "kvs-archiver";
 /// The container that makes a backup.
 pub const BACKUP_CONTAINER: &str = "kvs-backup";
@@ -89,7 +83,6 @@ pub const PRIVATE_KEY_KEY: &str = "tls.key";
 pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
-#[doc(hidden)]
 pub const USER_ID: i64 = layout::USER_ID;
 /// The permissions of files that are mounted from a Secret. The server can read the files because it runs in the pod's
 /// group.
@@ -97,7 +90,7 @@ const SECRET_FILE_MODE: i32 = 0o440;
 
 /// The security settings of each pod.
 #[must_use]
-pub fn pod_security() -> PodSecurityContext {
+pub(crate) fn pod_security() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
         run_as_user: Some(USER_ID),
@@ -113,7 +106,7 @@ pub fn pod_security() -> PodSecurityContext {
 
 /// The security settings of each container.
 #[must_use]
-pub fn container_security() -> SecurityContext {
+pub(crate) fn container_security() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         read_only_root_filesystem: Some(true),

@@ -154,8 +154,7 @@ impl<'a> JobPod<'a> {
 /// Gives `container` access to a target. The caller adds the container to `template` afterwards.
 fn grant(target: &BackupTarget, access: Access, container: &mut Container, template: &mut PodTemplateSpec) {
     if let Some(storage) = &target.object_storage {
-        // An older client takes the URL for a relative path. In the image's writable working directory, it would
-        // report a complete backup that is deleted with the pod.
+        // The root directory is read-only, so a URL that is mistaken for a relative path fails.
         container.working_dir = Some("/".to_owned());
         return bucket::grant(storage, access, container, template);
     }

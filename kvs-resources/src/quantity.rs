@@ -44,7 +44,6 @@ impl Amount {
     }
 
     /// The value in billionths of a unit.
-    #[doc(hidden)]
     #[must_use]
     pub const fn billionths(self) -> u128 {
         self.nanos

@@ -11,7 +11,7 @@ pub const COMPLETE: &str = "Complete";
 /// Whether a KvsBackup has failed.
 pub const FAILED: &str = "Failed";
 
-/// The first words of a message of [`ARCHIVING`] whose cause is not in the archiver's log. Its reason is a released one.
+/// The first words of a message of [`ARCHIVING`] whose cause is not in the archiver's log.
 pub const ARCHIVER_NOT_RUNNING: &str = "The archiver's pod does not run";
 
 /// A write to the API server has failed.
@@ -21,7 +21,6 @@ pub const ARCHIVE_HALTED: &str = "ArchiveHalted";
 /// The archive lacks the last writes.
 pub const ARCHIVE_LATE: &str = "ArchiveLate";
 /// The archiver of the present spec has not reported yet, or is about to catch up.
-#[doc(hidden)]
 pub const ARCHIVER_STARTING: &str = "ArchiverStarting";
 /// Several backups or points of an archive could be meant.
 pub const BACKUP_AMBIGUOUS: &str = "BackupAmbiguous";
@@ -55,6 +54,8 @@ pub const HANDED_OVER: &str = "HandedOver";
 pub const HIBERNATED: &str = "Hibernated";
 /// A node can't pull an image.
 pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
+/// The operator does not support the release of a store's image.
+pub const IMAGE_TOO_OLD: &str = "ImageTooOld";
 /// Acknowledged data is damaged.
 pub const LOG_CORRUPTED: &str = "LogCorrupted";
 /// Most members run in one zone.

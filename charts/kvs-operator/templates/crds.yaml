@@ -74,9 +74,7 @@ spec:
             description: Desired state of the KvsStore. All fields are optional.
             properties:
               allowFlush:
-                description: |-
-                  If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. Servers of version 0.4.0 and older
-                  ignore it. A change restarts the server.
+                description: If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. A change restarts the server.
                 type: boolean
               archive:
                 description: |-
@@ -543,7 +541,7 @@ spec:
               cache:
                 description: |-
                   The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
-                  ever evicted. Needs the engine kvs. Servers of version 0.4.0 and older ignore it. A change restarts the server.
+                  ever evicted. Needs the engine kvs. A change restarts the server.
                 properties:
                   databases:
                     description: The databases, 0 to 15, whose keys are all cache.
@@ -557,7 +555,7 @@ spec:
                   maxDataBytes:
                     description: |-
                       Size of all data of a shard, cache or not, above which the cache is evicted; at least 32Mi. By default, a quarter
-                      of the volume stays free. Servers of version 0.5.0 and older ignore it.
+                      of the volume stays free.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -734,8 +732,7 @@ spec:
                 type: object
               journals:
                 description: |-
-                  If false, busy collections log whole pages, and long strings whole values. That is slower, but servers of the
-                  versions 0.4.0 to 0.8.0 can still open the data. Set it before an upgrade, if you may go back. A change restarts
+                  If false, busy collections log whole pages, and long strings whole values. That is slower. A change restarts
                   the server.
                 type: boolean
               limits:
@@ -1112,9 +1109,7 @@ spec:
                     type: array
                 type: object
               notifyKeyspaceEvents:
-                description: |-
-                  The classes of keyspace notifications that are always on, as in Redis, such as KEA. Servers of version 0.4.0 and
-                  older ignore it. A change restarts the server.
+                description: The classes of keyspace notifications that are always on, as in Redis, such as KEA. A change restarts the server.
                 pattern: ^[Ag$lshzxeKEtdn]{1,14}$
                 type: string
                 x-kubernetes-validations:
@@ -1149,7 +1144,7 @@ spec:
               queues:
                 description: |-
                   The keys whose lengths are metrics, such as queue:default, or db1=celery for database 1. A key has no comma, no
-                  white space and no *. Servers of version 0.5.0 and older ignore it. A change restarts the server.
+                  white space and no *. A change restarts the server.
                 items:
                   maxLength: 256
                   pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]+|[^,\s*=\x00]+)$
@@ -1175,7 +1170,7 @@ spec:
                 description: |-
                   Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
                   prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
-                  Servers of version 0.9.0 and older have no such default. A change restarts the server.
+                  Servers of version 0.9.0 have no such default. A change restarts the server.
                 items:
                   maxLength: 256
                   pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]*[^,\s\x00]|[^,\s*=\x00]*[^,\s=\x00])$

@@ -15,7 +15,7 @@ use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_protocol::kubernetes::layout::TERMINATION_LOG;
-use kvs_protocol::termination::{Refusal, TerminationMessage};
+use kvs_protocol::termination::TerminationMessage;
 use kvs_resources::names;
 use kvs_resources::pods::{Access, Size};
 use serde::{Deserialize, Serialize};
@@ -296,7 +296,7 @@ async fn read(cluster: &Cluster, job: &Job<'_>, target: &Target, limit: Duration
 fn refusal_in(message: &str) -> Option<String> {
     let error = &serde_json::from_str::<Value>(message).ok()?["error"];
     let text = error["message"].as_str()?;
-    (error["refusal"].is_string() || Refusal::of_older_text(text).is_some()).then(|| text.to_owned())
+    error["refusal"].is_string().then(|| text.to_owned())
 }
 
 /// Explains a failure of the Job. The client's advice about `AWS_*` variables does not apply to this command.

@@ -5,7 +5,7 @@ use std::fs;
 use kube::runtime::{reflector, watcher};
 use kvs_monitoring::prometheus::{Prometheus, Series};
 use kvs_monitoring::rules::rule_file;
-use kvs_operator::resource::KvsStore;
+use kvs_operator::crd::KvsStore;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 

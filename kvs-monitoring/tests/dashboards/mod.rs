@@ -23,7 +23,7 @@ use kvs_monitoring::metrics::all;
 use kvs_monitoring::picture;
 use kvs_monitoring::prometheus::{Prometheus, tool};
 use kvs_monitoring::rules::rule_file;
-use kvs_operator::resource::{KvsBackup, KvsStore};
+use kvs_operator::crd::{KvsBackup, KvsStore};
 use serde_json::json;
 use tempfile::tempdir;
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use kvs_load::{Group, Load, Wire};
 use kvs_monitoring::prometheus::{Target, tool};
-use kvs_operator::metrics::Metrics;
+use kvs_operator::telemetry::metrics::Metrics;
 use kvs_testing::{Running, ServerProcess, Timers, clean_command, free_address};
 pub use kvs_testing::{program, say};
 use rustix::process::{Pid, Signal};

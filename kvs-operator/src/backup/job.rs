@@ -18,10 +18,6 @@ use crate::pod_layout::{BACKUP_CONTAINER, CA_KEY, CERTIFICATE_KEY, TERMINATION_L
 use crate::store::client_pod::{CLIENT_BINARY, ClientPod};
 use crate::store::validate::ValidStore;
 
-// Aliases with the names of version 0.1.0.
-pub use crate::names::backup_selector_labels as selector_labels;
-pub use crate::pod_layout::{BACKUP_CONTAINER as CONTAINER, BACKUP_MOUNT as MOUNT, BACKUP_VOLUME as VOLUME};
-
 /// The time limit for a backup, including all retries, in seconds (six hours).
 const ACTIVE_DEADLINE_SECONDS: i64 = 6 * 3600;
 /// The maximum number of retries. The first retry starts after ten seconds; the delay doubles each time.
@@ -32,8 +28,7 @@ const TTL_SECONDS: i32 = 24 * 3600;
 const SEARCH_TTL_SECONDS: i32 = 300;
 
 /// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
-/// the same name. If one exists, the client reports it and makes no new backup. This option and the two below are
-/// environment variables instead of flags, because an older client would reject an unknown flag.
+/// the same name. If one exists, the client reports it and makes no new backup.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
@@ -83,7 +78,7 @@ pub(super) fn build_without_ca(backup: &KvsBackup, store: &ValidStore) -> Job {
 /// waits to be restored from that backup. If the Job finds nothing, Kubernetes deletes the Job after
 /// `SEARCH_TTL_SECONDS`. The next Job then searches again or makes a backup.
 #[must_use]
-pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
+pub(crate) fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup, store);
     variables.push((EXISTING_ONLY, "true"));
     let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables, CA_KEY);
@@ -95,7 +90,7 @@ pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
 
 /// Whether a Job only searches for a backup.
 #[must_use]
-pub fn is_search(job: &Job) -> bool {
+pub(crate) fn is_search(job: &Job) -> bool {
     let pod = job.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let mut variables = pod.iter().flat_map(|pod| &pod.containers).flat_map(|container| container.env.iter().flatten());
     variables.any(|variable| variable.name == EXISTING_ONLY)

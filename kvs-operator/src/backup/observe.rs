@@ -8,7 +8,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::runtime::reflector::Store;
 
-use super::plan::{Evidence, Observed, PodResult, Prerequisites};
+use super::plan::{Observed, PodResult, Prerequisites};
 use super::{job, pods};
 use crate::crd::{KvsBackup, KvsStore};
 use crate::diagnosis::{backup_exit, explain, has_never_run};
@@ -26,46 +26,34 @@ const STORE_MISSING: SignedDuration = SignedDuration::from_mins(1);
 ///
 /// # Errors
 /// When the API server does not respond.
-pub async fn observe(
+pub(super) async fn observe(
     cluster: &Cluster,
     settings: &Settings,
     stores: &Store<KvsStore>,
     backup: &KvsBackup,
 ) -> Result<Observed, Error> {
-    Ok(observe_with_evidence(cluster, settings, stores, backup).await?.0)
-}
-
-/// Like [`observe`], and also returns the evidence.
-pub(super) async fn observe_with_evidence(
-    cluster: &Cluster,
-    settings: &Settings,
-    stores: &Store<KvsStore>,
-    backup: &KvsBackup,
-) -> Result<(Observed, Evidence), Error> {
     let namespace = backup.namespace().unwrap_or_default();
     if let Some(job) = cluster.objects::<Job>(&namespace).get(&job::name(backup)).await? {
-        let (pod_result, evidence) = pod_result(cluster, &job).await?;
-        return Ok((Observed { job: Some(job), pod_result, prerequisites: None }, evidence));
+        return observe_job(cluster, job).await;
     }
-    let target_problem = target::check(cluster, &namespace, &backup.spec.target).await?;
-    let has_claim = backup.spec.target.object_storage.is_some() || target_problem.is_none();
-    let prerequisites = Some(prerequisites(cluster, settings, stores, backup, has_claim).await?);
-    Ok((Observed { prerequisites, ..Observed::default() }, Evidence { target_problem, ..Evidence::default() }))
+    let prerequisites = Some(prerequisites(cluster, settings, stores, backup).await?);
+    Ok(Observed { prerequisites, ..Observed::default() })
 }
 
 /// Reads the reports of a Job's pods.
-async fn pod_result(cluster: &Cluster, job: &Job) -> Result<(Option<PodResult>, Evidence), Error> {
+async fn observe_job(cluster: &Cluster, job: Job) -> Result<Observed, Error> {
     let status = job.status.clone().unwrap_or_default();
-    let (is_first_attempt, has_ended) = (status.failed.unwrap_or(0) == 0, job::ended(job).is_some());
+    let (is_first_attempt, has_ended) = (status.failed.unwrap_or(0) == 0, job::ended(&job).is_some());
     if is_first_attempt && !has_ended && status.ready.unwrap_or(0) > 0 {
-        return Ok((None, Evidence::default()));
+        return Ok(Observed { job: Some(job), ..Observed::default() });
     }
-    let pods = pods::list(cluster, job).await?;
-    let (mut result, failure_reason) = result_of(&pods);
+
+    let pods = pods::list(cluster, &job).await?;
+    let (mut pod_result, failure_reason) = result_of(&pods);
     if is_first_attempt && !has_ended && pods.is_empty() {
-        result = refusal(cluster, job).await?.map(PodResult::Waiting);
+        pod_result = refusal(cluster, &job).await?.map(PodResult::Waiting);
     }
-    Ok((result, Evidence { pods, failure_reason, target_problem: None }))
+    Ok(Observed { job: Some(job), pod_result, prerequisites: None, pods, failure_reason })
 }
 
 /// Reads from a Job's events why the API server refuses its pod.
@@ -93,9 +81,9 @@ async fn prerequisites(
     settings: &Settings,
     stores: &Store<KvsStore>,
     backup: &KvsBackup,
-    has_claim: bool,
 ) -> Result<Prerequisites, Error> {
     let namespace = backup.namespace().unwrap_or_default();
+    let target_problem = target::check(cluster, &namespace, &backup.spec.target).await?;
     let store = cluster.objects::<KvsStore>(&namespace).get(&backup.spec.store_ref.name).await?;
     let has_own = store.as_ref().is_some_and(KvsStore::serves_backups);
     let awaiting = if has_own { None } else { awaiting(stores, backup) };
@@ -107,7 +95,7 @@ async fn prerequisites(
         Some((_, Ok(valid))) => Secrets::read(cluster, valid, true).await?,
         _ => Secrets::default(),
     };
-    Ok(Prerequisites { store, has_claim, secrets })
+    Ok(Prerequisites { store, target_problem, secrets })
 }
 
 /// Validates a store, and chooses the image of its Job. While the pods can't run `spec.image`, the status has the image
@@ -119,14 +107,9 @@ fn validate_for_job(store: &KvsStore, settings: &Settings) -> Result<ValidStore,
 }
 
 /// The Job of a backup, if its pod has never started and a new Job would get another image.
-pub(super) fn outdated_job<'a>(
-    observed: &'a Observed,
-    evidence: &Evidence,
-    store: &KvsStore,
-    settings: &Settings,
-) -> Option<&'a Job> {
+pub(super) fn outdated_job<'a>(observed: &'a Observed, store: &KvsStore, settings: &Settings) -> Option<&'a Job> {
     let is_waiting =
-        matches!(observed.pod_result, Some(PodResult::Waiting(_))) && evidence.pods.iter().all(has_never_run);
+        matches!(observed.pod_result, Some(PodResult::Waiting(_))) && observed.pods.iter().all(has_never_run);
     let image = validate_for_job(store, settings).ok()?.image;
     observed.job.as_ref().filter(|job| is_waiting && job::image(job) != Some(&image))
 }
@@ -191,7 +174,7 @@ mod tests {
             panic!("expected a report")
         };
         assert_eq!((report.backup.files, report.backup.bytes, report.backup.last_sequence), (3, 99, 7));
-        assert_eq!((report.store_id, report.made_at), (None, None), "an older client does not report these");
+        assert_eq!((report.store_id, report.made_at), (None, None));
         let more = REPORT.replace('}', r#", "store_id": "s", "made_at": "2026-12-01T00:00:00Z", "kept": ["sunday"]}"#);
         let Some(PodResult::Report(report)) = result_of(&[ended_at(3, 0, &more)]) else { panic!("expected a report") };
         assert_eq!((report.store_id.as_deref(), report.kept), (Some("s"), vec!["sunday".to_owned()]));

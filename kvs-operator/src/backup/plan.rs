@@ -13,14 +13,7 @@ use super::report::Report;
 use crate::crd::{DesiredState, KvsBackup, KvsStore, ShardOf};
 use crate::problem::{Effect, Problem};
 use crate::store::secrets::Secrets;
-use crate::store::target;
 use crate::store::validate::{ValidStore, ValidationError};
-
-pub use super::job::ended;
-
-// Aliases with the names of version 0.1.0.
-pub use self::{PodResult as Words, Prerequisites as Ground};
-pub use crate::problem::Problem as Obstacle;
 
 /// The cluster state from which `plan` decides the next step.
 #[derive(Debug, Default)]
@@ -31,27 +24,10 @@ pub struct Observed {
     pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
     pub prerequisites: Option<Prerequisites>,
-}
-
-/// The state that supplements [`Observed`].
-#[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct Evidence {
-    /// Why the target is unusable. Read only while there is no Job.
-    pub(super) target_problem: Option<Problem>,
     /// The Job's pods. Not read while the first attempt is running.
-    pub(super) pods: Vec<Pod>,
+    pub pods: Vec<Pod>,
     /// The condition reason for the failure of the last attempt, if that failure has its own.
-    pub(super) failure_reason: Option<&'static str>,
-}
-
-/// The input of the decisions about a backup. Add a new fact to `Evidence`, because `Observed` is released.
-#[doc(hidden)]
-#[derive(Clone, Copy)]
-pub struct Facts<'a> {
-    pub backup: &'a KvsBackup,
-    pub observed: &'a Observed,
-    pub evidence: &'a Evidence,
+    pub failure_reason: Option<&'static str>,
 }
 
 /// The result of a Job's pods.
@@ -71,8 +47,8 @@ pub struct Prerequisites {
     /// The store to back up, and the result of validating its spec. If that store is missing or unavailable, this field
     /// may instead hold a store that is waiting to be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
-    /// Whether the PVC exists and is not being deleted. Always true if the target is a bucket.
-    pub has_claim: bool,
+    /// Why the target is unusable.
+    pub target_problem: Option<Problem>,
     /// Whether the store's Secrets are usable.
     pub secrets: Secrets,
 }
@@ -90,21 +66,9 @@ pub enum Step {
     Start(Box<Job>),
 }
 
-/// Decides the next step. Unlike the operator, this function assumes that the Secrets of a bucket are usable.
-#[must_use]
-pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
-    let lacks_claim = observed.prerequisites.as_ref().is_some_and(|prerequisites| !prerequisites.has_claim);
-    let claim = &backup.spec.target.persistent_volume_claim.claim_name;
-    let evidence =
-        Evidence { target_problem: lacks_claim.then(|| target::claim_missing(claim)), ..Evidence::default() };
-    next_step(Facts { backup, observed, evidence: &evidence })
-}
-
 /// Decides whether the backup starts, waits or fails.
-#[doc(hidden)]
 #[must_use]
-pub fn next_step(facts: Facts<'_>) -> Step {
-    let Facts { backup, observed, evidence } = facts;
+pub fn plan(backup: &KvsBackup, observed: &Observed) -> Step {
     match (&observed.job, &observed.prerequisites) {
         _ if backup.is_final() => Step::Nothing,
         (Some(job), _) if !job::belongs_to(job, backup) => {
@@ -115,7 +79,7 @@ pub fn next_step(facts: Facts<'_>) -> Step {
             Step::Wait(Problem::waits("NameTaken", message))
         }
         (Some(_), _) | (None, None) => Step::Nothing,
-        (None, Some(prerequisites)) => match check(prerequisites, evidence, backup) {
+        (None, Some(prerequisites)) => match check(prerequisites, backup) {
             Ok(job) => Step::Start(Box::new(job)),
             Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
             Err(problem) => Step::Wait(problem),
@@ -124,8 +88,8 @@ pub fn next_step(facts: Facts<'_>) -> Step {
 }
 
 /// Builds the Job if all prerequisites exist.
-fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup) -> Result<Job, Problem> {
-    let Prerequisites { store, has_claim: _, secrets } = prerequisites;
+fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Problem> {
+    let Prerequisites { store, target_problem, secrets } = prerequisites;
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
@@ -135,7 +99,7 @@ fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup)
         return wait("StoreMissing", message);
     };
     let name = store.name_any();
-    if let Some(problem) = store_kind_problem(store).or_else(|| evidence.target_problem.clone()) {
+    if let Some(problem) = store_kind_problem(store).or_else(|| target_problem.clone()) {
         return Err(problem);
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {

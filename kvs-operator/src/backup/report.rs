@@ -1,6 +1,4 @@
 //! Parses the report of `kvs-client backup`, which is in the termination message of its pod.
-//!
-//! Invariant: the parser also accepts the report of an older client, which has fewer fields.
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
@@ -13,7 +11,7 @@ use crate::crd::KvsBackup;
 /// The client's report of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Report {
-    /// The fields that every version of the client reports.
+    /// The directory, the size and the checksum of the backup.
     #[serde(flatten)]
     pub backup: BackupReport,
     /// The id of the store that was backed up.

@@ -51,10 +51,8 @@ pub struct Plan {
     pub next: Option<Timestamp>,
 }
 
-/// The input of the decision about a schedule. Both lists can be in any order.
-#[doc(hidden)]
-pub struct Facts<'a> {
-    pub schedule: &'a KvsBackupSchedule,
+/// The cluster state from which `plan` decides about a schedule. Both lists can be in any order.
+pub struct Observed<'a> {
     /// The backups with the schedule's label.
     pub backups: &'a [KvsBackup],
     /// All stores.
@@ -63,18 +61,10 @@ pub struct Facts<'a> {
     pub target_problem: Option<Problem>,
 }
 
-/// Decides which backups to create and delete. `backups` contains the backups with the schedule's label, and `stores`
-/// contains all stores. Both lists can be in any order. Unlike the operator, this function assumes a usable target.
-#[must_use]
-pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
-    decide(Facts { schedule, backups, stores, target_problem: None }, now)
-}
-
 /// Decides which backups to create and delete, and builds the status.
-#[doc(hidden)]
 #[must_use]
-pub fn decide(facts: Facts<'_>, now: Timestamp) -> Plan {
-    let Facts { schedule, backups, stores, target_problem } = facts;
+pub fn plan(schedule: &KvsBackupSchedule, observed: Observed<'_>, now: Timestamp) -> Plan {
+    let Observed { backups, stores, target_problem } = observed;
     let spec = &schedule.spec;
     let is_own =
         |store: &&KvsStore| store.namespace() == schedule.namespace() && store.name_any() == spec.store_ref.name;

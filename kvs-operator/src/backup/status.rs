@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use kvs_protocol::backup_record::BackupReport;
 use kvs_resources::reasons;
 
-use super::plan::{Evidence, Facts, Observed, PodResult, Step};
+use super::plan::{Observed, PodResult, Step};
 use super::report::Report;
 use super::{job, pods};
 use crate::crd::{KvsBackup, KvsBackupStatus};
@@ -17,9 +17,6 @@ use crate::names;
 use crate::problem::Problem;
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
-
-// Aliases with the names of version 0.1.0.
-pub use self::report as assess;
 
 /// How long a manually created backup may wait for its prerequisites. A scheduled backup waits without a limit, because
 /// a schedule has only one waiting backup at a time.
@@ -43,8 +40,7 @@ enum State<'a> {
     Failed(&'static str, String),
 }
 
-/// Builds the status. `step` is the last step that was carried out. Unlike the operator, this function does not have
-/// the Job's pods, so it reports no number of keys and only a general reason for a failure.
+/// Builds the status after `step`, and the event for its change.
 #[must_use]
 pub fn report(
     backup: &KvsBackup,
@@ -52,14 +48,6 @@ pub fn report(
     step: &Step,
     now: Timestamp,
 ) -> (KvsBackupStatus, Option<Event>) {
-    describe(Facts { backup, observed, evidence: &Evidence::default() }, step, now)
-}
-
-/// Builds the status after `step`, and the event for its change.
-#[doc(hidden)]
-#[must_use]
-pub fn describe(facts: Facts<'_>, step: &Step, now: Timestamp) -> (KvsBackupStatus, Option<Event>) {
-    let Facts { backup, observed, evidence } = facts;
     let previous = backup.status.clone().unwrap_or_default();
     if previous.is_final() {
         return (previous, None);
@@ -72,7 +60,7 @@ pub fn describe(facts: Facts<'_>, step: &Step, now: Timestamp) -> (KvsBackupStat
     }
 
     let not_failed = ConditionValue::no("NotFailed", "the backup has not failed");
-    let (complete, failed) = match state(facts, step, now) {
+    let (complete, failed) = match state(backup, observed, step, now) {
         State::Unchanged => return (previous, None),
         State::InProgress(complete) => (complete, not_failed),
         State::Unreported(complete) => {
@@ -83,7 +71,7 @@ pub fn describe(facts: Facts<'_>, step: &Step, now: Timestamp) -> (KvsBackupStat
         State::Complete(report) => {
             status.path = Some(report.path(backup));
             status.size_bytes = i64::try_from(report.backup.bytes).ok();
-            status.keys = super::report::keys(&evidence.pods);
+            status.keys = super::report::keys(&observed.pods);
             status.sequence = i64::try_from(report.backup.last_sequence).ok();
             status.sha256 = Some(report.backup.sha256.clone());
             status.store_id.clone_from(&report.store_id);
@@ -103,8 +91,7 @@ pub fn describe(facts: Facts<'_>, step: &Step, now: Timestamp) -> (KvsBackupStat
     (KvsBackupStatus { conditions: conditions.list, ..status }, conditions.events.pop())
 }
 
-fn state<'a>(facts: Facts<'a>, step: &Step, now: Timestamp) -> State<'a> {
-    let Facts { backup, observed, evidence } = facts;
+fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Timestamp) -> State<'a> {
     let running = |message: String| State::InProgress(ConditionValue::no("Running", message).inform(Trigger::Changed));
     let delayed = |reason, message: String| State::InProgress(ConditionValue::no(reason, message).warn());
     match step {
@@ -120,9 +107,9 @@ fn state<'a>(facts: Facts<'a>, step: &Step, now: Timestamp) -> State<'a> {
     }
     let name = job::name(backup);
     let Some(job) = &observed.job else { return running(format!("Job {name} is being created")) };
-    let reason_or = |general| evidence.failure_reason.unwrap_or(general);
+    let reason_or = |general| observed.failure_reason.unwrap_or(general);
     let has_failed_before = backup.status.is_some() && failed_attempts(job) > 0;
-    match (outcome(job, evidence), &observed.pod_result) {
+    match (outcome(job, observed), &observed.pod_result) {
         // Don't wait for the Job, because a sidecar may keep it running.
         (_, Some(PodResult::Report(report))) => State::Complete(report),
         (end, None) if has_failed_before && (end.is_none() || job::is_search(job)) => State::Unchanged,
@@ -165,10 +152,10 @@ fn state<'a>(facts: Facts<'a>, step: &Step, now: Timestamp) -> State<'a> {
 }
 
 /// Like [`job::ended`], but a Job has also failed if a sidecar keeps the pod of its last attempt running.
-fn outcome<'a>(job: &'a Job, evidence: &Evidence) -> Option<Result<(), &'a str>> {
+fn outcome<'a>(job: &'a Job, observed: &Observed) -> Option<Result<(), &'a str>> {
     let is_last =
         job.spec.as_ref().and_then(|spec| spec.backoff_limit).is_some_and(|limit| failed_attempts(job) >= limit);
-    let is_stuck = is_last && evidence.pods.iter().any(pods::is_stuck_after_failure);
+    let is_stuck = is_last && observed.pods.iter().any(pods::is_stuck_after_failure);
     job::ended(job).or(is_stuck.then_some(Err("BackoffLimitExceeded")))
 }
 
@@ -233,12 +220,13 @@ mod tests {
             container("kvs-backup", json!({"terminated": {"exitCode": 4}})),
         ];
         let pod = serde_json::from_value(json!({"metadata": {}, "status": {"containerStatuses": containers}})).unwrap();
-        let pod_result = is_stuck.then(|| PodResult::Failed("denied".into()));
-        let observed = Observed { job: serde_json::from_value(job).unwrap(), pod_result, prerequisites: None };
-        let stuck = Evidence { pods: vec![pod], failure_reason: Some("AccessDenied"), target_problem: None };
-        let evidence = if is_stuck { stuck } else { Evidence::default() };
-        let facts = Facts { backup: &backup, observed: &observed, evidence: &evidence };
-        describe(facts, &Step::Nothing, Timestamp::UNIX_EPOCH).0
+        let mut observed = Observed { job: serde_json::from_value(job).unwrap(), ..Observed::default() };
+        if is_stuck {
+            observed.pods = vec![pod];
+            observed.pod_result = Some(PodResult::Failed("denied".into()));
+            observed.failure_reason = Some("AccessDenied");
+        }
+        report(&backup, &observed, &Step::Nothing, Timestamp::UNIX_EPOCH).0
     }
 
     #[test]

@@ -6,6 +6,7 @@
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use kvs_protocol::termination::{Refusal, TerminationMessage};
+use kvs_resources::reasons;
 use serde_json::Value;
 
 use crate::names;
@@ -38,43 +39,26 @@ impl RestoreField {
 struct StorageFailure {
     /// The name in the error of kvs-client, which becomes the reason of a condition.
     reason: &'static str,
-    /// The words by which kvs-server up to version 0.5.0 describes the failure.
-    words: &'static str,
     advice: &'static str,
 }
 
 const STORAGE_FAILURES: [StorageFailure; 6] = [
     StorageFailure {
         reason: "AccessDenied",
-        words: "the object storage denied access",
         advice: "check the keys in objectStorage.credentialsSecretRef, or the role of serviceAccountName",
     },
     StorageFailure {
         reason: "NoCredentials",
-        words: "no credentials for the object storage",
         advice: "check objectStorage.credentialsSecretRef, or give serviceAccountName an identity in the cloud",
     },
-    StorageFailure {
-        reason: "BucketNotFound",
-        words: "the bucket does not exist",
-        advice: "create the bucket, or check objectStorage.bucket and region",
-    },
-    StorageFailure {
-        reason: "Throttled",
-        words: "the object storage throttles",
-        advice: "check the load and the limits of the service",
-    },
+    StorageFailure { reason: "BucketNotFound", advice: "create the bucket, or check objectStorage.bucket and region" },
+    StorageFailure { reason: "Throttled", advice: "check the load and the limits of the service" },
     StorageFailure {
         reason: "Unreachable",
-        words: "the object storage is unreachable",
         advice: "check objectStorage.endpoint, any HTTPS_PROXY in podTemplate, and that no NetworkPolicy blocks the \
                  pod's egress",
     },
-    StorageFailure {
-        reason: "CertificateUntrusted",
-        words: "the object storage is not trusted",
-        advice: "name the endpoint's CA in objectStorage.caSecretRef",
-    },
+    StorageFailure { reason: "CertificateUntrusted", advice: "name the endpoint's CA in objectStorage.caSecretRef" },
 ];
 
 impl StorageFailure {
@@ -90,11 +74,6 @@ pub(crate) fn of_backup(end: &ContainerStateTerminated) -> (Option<&'static str>
     let message = end.message.as_deref().and_then(|line| serde_json::from_str::<Value>(line).ok()).unwrap_or_default();
     let error = &message["error"];
     let Some(text) = error["message"].as_str() else { return (None, without_message(end)) };
-    // An older client takes the URL for a directory.
-    if ["s3", "az", "gs"].iter().any(|scheme| text.starts_with(&format!("cannot write {scheme}:: "))) {
-        let problem = image_too_old();
-        return (Some(problem.reason), problem.message);
-    }
     if let Some(failure) = STORAGE_FAILURES.iter().find(|failure| error["storage"] == failure.reason) {
         return (Some(failure.reason), failure.explain(text).message);
     }
@@ -113,7 +92,7 @@ pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) ->
         return (end.exit_code == USAGE_EXIT_CODE).then(image_too_old);
     };
     let detail = end.message.as_deref().and_then(TerminationMessage::detail);
-    if let Some(refusal) = detail.map_or_else(|| Refusal::of_older_text(&text), |name| name.parse().ok()) {
+    if let Some(refusal) = detail.and_then(|name| name.parse().ok()) {
         let message = match field {
             RestoreField::Bootstrap => explain_refusal(refusal, &text),
             RestoreField::RestoreIfEmpty(store) => format!(
@@ -132,8 +111,7 @@ pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) ->
         );
         return Some(Problem::degrades("BackupUnreadable", message));
     }
-    let is_meant = |it: &&StorageFailure| detail.map_or_else(|| text.contains(it.words), |name| name == it.reason);
-    STORAGE_FAILURES.iter().find(is_meant).map(|failure| failure.explain(&text))
+    STORAGE_FAILURES.iter().find(|failure| detail == Some(failure.reason)).map(|failure| failure.explain(&text))
 }
 
 /// Replaces the advice to delete a file, which a user can't reach in a pod whose containers don't run.
@@ -160,10 +138,9 @@ fn explain_refusal(refusal: Refusal, text: &str) -> String {
 }
 
 fn image_too_old() -> Problem {
-    let message = "the store's image is too old for objectStorage, bootstrap.newest or archive.restoreIfEmpty; set \
-                   spec.image to the server image of the operator's version, or leave it out and run kubectl rollout \
-                   restart on the StatefulSet";
-    Problem::degrades("ImageTooOld", message)
+    let message = "the store's image does not support this restore; set spec.image to the server image of the \
+                   operator's version, or remove that field";
+    Problem::degrades(reasons::IMAGE_TOO_OLD, message)
 }
 
 fn without_message(end: &ContainerStateTerminated) -> String {
@@ -227,9 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_without_object_storage_is_recognized() {
-        let text = "cannot write s3:: Read-only file system (os error 30); check its directory";
-        assert_eq!(backup(&json!({"code": "data", "message": text})).0, Some("ImageTooOld"));
+    fn an_image_that_rejects_a_flag_of_the_restore_is_too_old() {
         assert_eq!(of_restore(&exit(2, "")).unwrap().reason, "ImageTooOld");
         assert_eq!(of_restore(&exit(137, "")), None);
     }
@@ -255,9 +230,8 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_of_a_restore_comes_from_its_wording_only_for_an_older_server() {
+    fn the_reason_of_a_restore_comes_from_the_detail_of_its_message() {
         let reason = |line| of_restore(&exit(2, line)).unwrap().reason;
-        assert_eq!(reason("configuration: /backups holds no complete backup"), "BackupMissing");
         assert_eq!(reason("failure: [Throttled] other words"), "Throttled");
         let problem = of_restore(&exit(2, "configuration: [TimeNotArchived] cannot choose a backup")).unwrap();
         assert!(problem.reason == "TimeNotArchived" && problem.message.starts_with("cannot choose"), "{problem:?}");

@@ -25,7 +25,7 @@ const LONGEST: Duration = Duration::from_secs(300);
 type Key = (String, String, String);
 
 /// Counts the consecutive failures of each object.
-pub struct Backoff {
+pub(crate) struct Backoff {
     /// The number of consecutive failures of each object. Never locked across an await.
     failures: Mutex<HashMap<Key, u32>>,
     metrics: Arc<Metrics>,
@@ -34,13 +34,13 @@ pub struct Backoff {
 impl Backoff {
     /// Creates a `Backoff` with no recorded failures.
     #[must_use]
-    pub fn new(metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(metrics: Arc<Metrics>) -> Self {
         Self { failures: Mutex::default(), metrics }
     }
 
     /// Counts a failure and returns the delay before the next attempt.
     #[must_use]
-    pub fn failed<K: Resource<DynamicType = ()>>(&self, object: &K, error: &Error) -> Duration {
+    pub(crate) fn failed<K: Resource<DynamicType = ()>>(&self, object: &K, error: &Error) -> Duration {
         let first = if error.is_conflict() { FIRST_AFTER_CONFLICT } else { FIRST };
         let mut failures = self.map();
         let count = failures.entry(key_of(object)).or_insert(0);
@@ -52,17 +52,17 @@ impl Backoff {
 
     /// The number of consecutive failures of an object.
     #[must_use]
-    pub fn failures<K: Resource<DynamicType = ()>>(&self, object: &K) -> u32 {
+    pub(crate) fn failures<K: Resource<DynamicType = ()>>(&self, object: &K) -> u32 {
         self.map().get(&key_of(object)).copied().unwrap_or(0)
     }
 
     /// Resets an object's failure count after a successful reconcile.
-    pub fn reset<K: Resource<DynamicType = ()>>(&self, object: &K) {
+    pub(crate) fn reset<K: Resource<DynamicType = ()>>(&self, object: &K) {
         self.reset_name::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
     }
 
     /// Resets the failure count of the object `name`, for example after the object was deleted.
-    pub fn reset_name<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) {
+    pub(crate) fn reset_name<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) {
         let mut failures = self.map();
         failures.remove(&(K::kind(&()).into_owned(), namespace.to_owned(), name.to_owned()));
         self.metrics.objects_in_backoff.set(i64::try_from(failures.len()).unwrap_or(i64::MAX));
@@ -86,7 +86,7 @@ fn exponential(first: Duration, failures: u32) -> Duration {
 
 /// A random duration between `time / 2` and `time`, so that objects that failed together are not retried together.
 #[must_use]
-pub fn jittered(time: Duration) -> Duration {
+pub(crate) fn jittered(time: Duration) -> Duration {
     // Each RandomState has random keys. This is random enough for jitter, and needs no further dependency.
     let share = RandomState::new().hash_one(time) % 1000;
     let thousandths = u32::try_from(500 + share / 2).unwrap_or(1000);

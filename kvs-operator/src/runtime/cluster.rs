@@ -24,18 +24,18 @@ const ATTEMPTS: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The traits that an object needs for calls to the API server.
-pub trait Object: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static {}
+pub(crate) trait Object: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<K: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Object for K {}
 
 /// A namespaced kind that has a Rust type.
-pub trait Namespaced: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope> {}
+pub(crate) trait Namespaced: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope> {}
 
 impl<K: Object + Resource<DynamicType = (), Scope = NamespaceResourceScope>> Namespaced for K {}
 
 /// Whether an apply is a dry run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// Store the object.
     Write,
     /// Return the resulting object without storing it.
@@ -54,7 +54,7 @@ pub struct Cluster {
 }
 
 /// A client for the objects of one kind in one namespace.
-pub struct Objects<K> {
+pub(crate) struct Objects<K> {
     api: Api<K>,
     kind: String,
     namespace: String,
@@ -64,13 +64,13 @@ pub struct Objects<K> {
 impl Cluster {
     /// Returns a client for the objects of a kind that has a Rust type.
     #[must_use]
-    pub fn objects<K: Namespaced>(&self, namespace: &str) -> Objects<K> {
+    pub(crate) fn objects<K: Namespaced>(&self, namespace: &str) -> Objects<K> {
         self.with_api(Api::namespaced(self.client.clone(), namespace), &K::kind(&()), namespace)
     }
 
     /// Returns a client for the objects of any kind, as untyped JSON.
     #[must_use]
-    pub fn objects_of(&self, kind: &ApiResource, namespace: &str) -> Objects<DynamicObject> {
+    pub(crate) fn objects_of(&self, kind: &ApiResource, namespace: &str) -> Objects<DynamicObject> {
         self.with_api(Api::namespaced_with(self.client.clone(), namespace, kind), &kind.kind, namespace)
     }
 
@@ -78,7 +78,11 @@ impl Cluster {
     ///
     /// # Errors
     /// When the API server refuses the status or does not respond.
-    pub async fn write_status<K: Namespaced>(&self, object: &K, status: &impl Serialize) -> Result<Option<K>, Error> {
+    pub(crate) async fn write_status<K: Namespaced>(
+        &self,
+        object: &K,
+        status: &impl Serialize,
+    ) -> Result<Option<K>, Error> {
         let (name, objects) = (object.name_any(), self.objects::<K>(&object.namespace().unwrap_or_default()));
         // Include the uid, so that the API server rejects the write if the object was recreated under the same name.
         let metadata = json!({"name": name, "namespace": objects.namespace, "uid": object.uid()});
@@ -105,7 +109,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the call or does not respond.
-    pub async fn get(&self, name: &str) -> Result<Option<K>, Error> {
+    pub(crate) async fn get(&self, name: &str) -> Result<Option<K>, Error> {
         // Older CRDs accept any text as the name of a Secret or backup. In the URL path of an API call, an invalid name
         // could address another object.
         if !names::is_object_name(name) {
@@ -118,7 +122,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the call or does not respond.
-    pub async fn list(&self, labels: &str) -> Result<Vec<K>, Error> {
+    pub(crate) async fn list(&self, labels: &str) -> Result<Vec<K>, Error> {
         let action = format!("listing the {}s of {} with {labels}", self.kind, self.namespace);
         let parameters = ListParams::default().labels(labels);
         Ok(with_retries(action, || self.api.list(&parameters)).await?.items)
@@ -135,7 +139,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the object or does not respond.
-    pub async fn apply(&self, name: &str, object: &(impl Serialize + Debug), mode: Mode) -> Result<K, Error> {
+    pub(crate) async fn apply(&self, name: &str, object: &(impl Serialize + Debug), mode: Mode) -> Result<K, Error> {
         // Use strict validation, because an unknown field would be a bug in the operator.
         let mut parameters = PatchParams::apply(names::OPERATOR).force().validation_strict();
         parameters.dry_run = mode == Mode::DryRun;
@@ -151,7 +155,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the object or does not respond.
-    pub async fn create(&self, name: &str, object: &K) -> Result<(), Error> {
+    pub(crate) async fn create(&self, name: &str, object: &K) -> Result<(), Error> {
         let parameters = PostParams { field_manager: Some(names::OPERATOR.to_owned()), ..PostParams::default() };
         let created = with_timeout(self.action("creating", name), self.api.create(&parameters, object)).await;
         self.metrics.count_write(&self.kind, "create", created.as_ref().map(drop));
@@ -165,7 +169,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the change or does not respond.
-    pub async fn merge(&self, name: &str, patch: &Value) -> Result<K, Error> {
+    pub(crate) async fn merge(&self, name: &str, patch: &Value) -> Result<K, Error> {
         let parameters = PatchParams { field_manager: Some(names::OPERATOR.to_owned()), ..PatchParams::default() };
         let body = Patch::Merge(patch);
         let patched = with_timeout(self.action("patching", name), self.api.patch(name, &parameters, &body)).await;
@@ -178,7 +182,7 @@ impl<K: Object> Objects<K> {
     ///
     /// # Errors
     /// When the API server refuses the call or does not respond.
-    pub async fn delete(&self, name: &str, uid: Option<String>) -> Result<(), Error> {
+    pub(crate) async fn delete(&self, name: &str, uid: Option<String>) -> Result<(), Error> {
         let parameters = DeleteParams::background().preconditions(Preconditions { uid, resource_version: None });
         let deleted = with_timeout(self.action("deleting", name), self.api.delete(name, &parameters)).await;
         self.metrics.count_write(&self.kind, "delete", deleted.as_ref().map(drop));

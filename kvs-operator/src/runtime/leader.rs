@@ -4,8 +4,8 @@
 //! Invariants: if a leader can't renew its Lease in time, its process exits. On shutdown, a leader releases the Lease
 //! after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former leader.
 
-pub mod election;
-pub mod write_fence;
+pub(crate) mod election;
+pub(crate) mod write_fence;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const RELEASE_CALLS: usize = 3;
 
 /// Identifies the Lease and this process.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub(crate) struct Options {
     /// The namespace of the Lease. This is the namespace in which the operator runs.
     pub namespace: String,
     /// The name of the Lease. Operators that manage the same stores must use the same Lease.
@@ -45,7 +45,7 @@ pub struct Options {
 }
 
 /// A participant in the election.
-pub struct Candidate {
+pub(crate) struct Candidate {
     leases: Api<Lease>,
     options: Options,
     election: Election,
@@ -56,7 +56,7 @@ pub struct Candidate {
 }
 
 /// Represents this process's leadership. Dropping a `Term` ends the leadership without releasing the Lease.
-pub struct Term {
+pub(crate) struct Term {
     renewals: JoinHandle<Candidate>,
     stop: oneshot::Sender<()>,
 }
@@ -65,14 +65,19 @@ impl Candidate {
     /// Creates a candidate that has not read the Lease yet. While the candidate is the leader, it extends
     /// `write_deadline` after each renewal.
     #[must_use]
-    pub fn new(client: Client, options: Options, write_deadline: Arc<WriteDeadline>, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(
+        client: Client,
+        options: Options,
+        write_deadline: Arc<WriteDeadline>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         let election = Election::new(options.identity.clone(), Instant::now());
         let leases = Api::namespaced(client, &options.namespace);
         Self { leases, options, election, write_deadline, metrics, last_logged: String::new() }
     }
 
     /// Waits until this process is the leader.
-    pub async fn lead(&mut self) {
+    pub(crate) async fn lead(&mut self) {
         while self.election.leads_until().is_none() {
             self.step().await;
             if let Some(holder) = self.election.holder().filter(|holder| *holder != self.options.identity) {
@@ -85,7 +90,7 @@ impl Candidate {
 
     /// Renews the Lease in a separate task, so that no reconcile delays a renewal.
     #[must_use]
-    pub fn begin(mut self) -> Term {
+    pub(crate) fn begin(mut self) -> Term {
         let (stop, stopped) = oneshot::channel();
         let renewals = tokio::spawn(async move {
             tokio::select! {
@@ -99,7 +104,7 @@ impl Candidate {
     }
 
     /// Releases the Lease if this process holds it. If that fails, the Lease expires.
-    pub async fn release(mut self) {
+    pub(crate) async fn release(mut self) {
         self.write_deadline.set(None);
         for _ in 0..RELEASE_CALLS {
             let Some(call) = self.election.release(&time_of_day()) else { break };
@@ -179,13 +184,13 @@ impl Candidate {
 
 impl Term {
     /// Waits until the Lease is lost. This call is cancel-safe.
-    pub async fn lost(&mut self) {
+    pub(crate) async fn lost(&mut self) {
         // An error means that the renewal task panicked, which also ends the renewals.
         let _ = (&mut self.renewals).await;
     }
 
     /// Stops the renewals and releases the Lease.
-    pub async fn release(self) {
+    pub(crate) async fn release(self) {
         let Self { renewals, stop } = self;
         // The task may have ended already.
         let _ = stop.send(());
@@ -199,7 +204,7 @@ impl Term {
 /// pod's name and uid. A restarted container can then take over the Lease at once, which is safe because the previous
 /// container has exited.
 #[must_use]
-pub fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
+pub(crate) fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
     match (pod_name, pod_uid) {
         (Some(name), Some(uid)) => format!("{name}_{uid}"),
         // Each RandomState has its own random keys.

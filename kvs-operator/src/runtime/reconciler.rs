@@ -33,7 +33,7 @@ pub trait Reconcile<K>: Send + Sync + 'static {
 
 /// Runs the reconciles of all objects of a kind.
 #[derive(Clone)]
-pub struct Runner {
+pub(crate) struct Runner {
     /// Reads the objects from the API server.
     pub cluster: Cluster,
     /// The back-off of objects whose last reconcile failed.
@@ -46,7 +46,7 @@ pub struct Runner {
 
 impl Runner {
     /// Reconciles until `shutdown`, then lets the reconciles in progress finish.
-    pub async fn run<K: Namespaced>(
+    pub(crate) async fn run<K: Namespaced>(
         self,
         controller: Controller<K>,
         reconcile: impl Reconcile<K>,

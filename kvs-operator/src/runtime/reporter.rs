@@ -43,7 +43,7 @@ impl Event {
 }
 
 /// Writes `events` to the API server and to the log.
-pub async fn record<K: Namespaced>(cluster: &Cluster, object: &K, events: Vec<Event>) {
+pub(crate) async fn record<K: Namespaced>(cluster: &Cluster, object: &K, events: Vec<Event>) {
     for Event { severity, reason, note } in events {
         let mut note = redact(&note);
         note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
@@ -81,7 +81,7 @@ pub(super) fn subject<K: Namespaced>(namespace: &str, name: &str) -> (Option<Str
 
 /// Whether an object's status already equals the new status. Ignores conditions that other programs added.
 #[must_use]
-pub fn has_status(object: &impl Serialize, status: &impl Serialize) -> bool {
+pub(crate) fn has_status(object: &impl Serialize, status: &impl Serialize) -> bool {
     let (mut found, status) = (json!(object)["status"].take(), json!(status));
     if let (Some(found), Some(own)) = (found["conditions"].as_array_mut(), status["conditions"].as_array()) {
         found.retain(|found| own.iter().any(|own| own["type"] == found["type"]));

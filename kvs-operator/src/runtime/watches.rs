@@ -27,7 +27,7 @@ use crate::telemetry::metrics::Metrics;
 const PAGE: u32 = 50;
 
 /// Creates the watches.
-pub struct Watches {
+pub(crate) struct Watches {
     /// Access to the API server.
     pub client: Client,
     /// The namespace to watch; `None` means all.
@@ -42,7 +42,7 @@ impl Watches {
     /// * the cache of the objects;
     /// * a receiver that reports whether the initial list is complete;
     /// * the stream that triggers reconciles.
-    pub fn objects<K: Namespaced>(
+    pub(crate) fn objects<K: Namespaced>(
         &self,
     ) -> (Store<K>, watch::Receiver<Option<bool>>, impl Stream<Item = watcher::Result<K>> + Send + 'static) {
         let (cache, writer) = reflector::store();
@@ -68,7 +68,7 @@ impl Watches {
     ///
     /// The cluster may lack this kind. The returned receiver reports whether the kind exists. Its value is `None` until
     /// the API server has responded.
-    pub fn owners_of<O: Namespaced>(
+    pub(crate) fn owners_of<O: Namespaced>(
         &self,
         kind: &ApiResource,
         labels: &'static [&'static str],

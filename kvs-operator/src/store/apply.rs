@@ -16,16 +16,14 @@ mod outcome;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 
 pub use outcome::{Change, How, NameConflict, Outcome, Owner};
 
-use super::build::{ManagedKind, Manifest, manifests};
-use super::facts::{Evidence, Facts};
+use super::build::{ManagedKind, Manifest, build, is_change_refused};
 use super::observe::Observed;
-use super::restarts::pod_to_replace;
+use super::restarts::next_restart;
 use super::validate::ValidStore;
 use super::volumes::{self, VolumeExpansion};
 use super::{claim_metadata, members_secret, restore_mark};
@@ -35,18 +33,7 @@ use crate::names;
 use crate::problem::Effect;
 use crate::runtime::cluster::{Cluster, Mode, Objects};
 
-/// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. If the store is
-/// paused, this function writes nothing and only returns the pending changes. Unlike the operator, it has only
-/// the leader's report, and not the views of all members.
-pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observed) -> Outcome {
-    let evidence = Evidence::at(Timestamp::now());
-    let applied = write_objects(cluster, Facts { valid: store, observed, evidence: &evidence }).await;
-    *observed = applied.objects;
-    applied.outcome
-}
-
-/// The result of [`write_objects`].
-#[doc(hidden)]
+/// The result of [`apply`].
 pub struct Applied {
     /// The observed objects, with the StatefulSet and the PVCs as they were written.
     pub objects: Observed,
@@ -55,30 +42,27 @@ pub struct Applied {
 }
 
 /// Makes the objects of a store match its spec. For a paused store, only lists the pending changes.
-#[doc(hidden)]
-pub async fn write_objects(cluster: &Cluster, facts: Facts<'_>) -> Applied {
-    let Facts { valid: store, observed, evidence } = facts;
-    let mut applier = Applier { cluster, store, observed: observed.clone(), evidence, outcome: Outcome::default() };
+pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Applied {
+    let mut applier = Applier { cluster, store, observed: observed.clone(), outcome: Outcome::default() };
 
     let result = applier.apply_all().await;
     applier.outcome.keep_first_failure(result);
     Applied { objects: applier.observed, outcome: applier.outcome }
 }
 
-/// The state of one call of [`write_objects`].
+/// The state of one call of [`apply`].
 struct Applier<'a> {
     cluster: &'a Cluster,
     store: &'a ValidStore,
     /// The objects after the writes so far.
     observed: Observed,
-    evidence: &'a Evidence,
     outcome: Outcome,
 }
 
 impl Applier<'_> {
     async fn apply_all(&mut self) -> Result<(), Error> {
         let store = self.store;
-        let mut manifests = manifests(self.facts());
+        let mut manifests = build(store, &self.observed);
         let mut found = Vec::new();
         for manifest in &mut manifests {
             let live = match self.objects(manifest.kind).get(&manifest.name).await {
@@ -138,7 +122,7 @@ impl Applier<'_> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
         }
-        let Some(pod) = pod_to_replace(self.facts()) else { return Ok(()) };
+        let Some(pod) = next_restart(self.store, &self.observed) else { return Ok(()) };
         if !self.store.is_paused() {
             self.cluster.objects::<Pod>(&self.store.namespace).delete(&pod.name_any(), pod.uid()).await?;
         }
@@ -228,8 +212,8 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Whether to postpone writing an object of this kind because of an unusable Secret, an unavailable backup or a
-    /// paused rollout.
+    /// Whether to postpone writing an object of this kind because of an unusable Secret, an unavailable backup, a
+    /// paused rollout or an old group.
     fn is_held(&self, kind: ManagedKind, exists: bool) -> bool {
         let Self { store, observed, .. } = self;
         let is_unusable = observed.secrets.problems().any(|problem| problem.effect != Effect::Degrades);
@@ -239,13 +223,10 @@ impl Applier<'_> {
             ManagedKind::StatefulSet => lacks_something,
             // Always recreate a missing ConfigMap, because the existing pods need it to restart.
             ManagedKind::ConfigMap if !exists && observed.stateful_set.is_some() => false,
+            ManagedKind::ConfigMap if is_change_refused(store, observed) => true,
             ManagedKind::ConfigMap => lacks_something || (is_rollout_paused && observed.stateful_set.is_some()),
             _ => false,
         }
-    }
-
-    fn facts(&self) -> Facts<'_> {
-        Facts { valid: self.store, observed: &self.observed, evidence: self.evidence }
     }
 
     fn objects(&self, kind: ManagedKind) -> Objects<DynamicObject> {

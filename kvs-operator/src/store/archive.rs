@@ -15,9 +15,10 @@ use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::archive::Progress;
 use kvs_resources::reasons;
 
-use super::facts::{Evidence, Facts};
+use super::evidence::Evidence;
 use super::hand_over;
 use super::member_poller::poll_stopping;
+use super::observe::Observed;
 use super::part::Part;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
@@ -34,17 +35,16 @@ pub(super) use restorable::Restorable;
 pub(super) async fn reconcile(
     cluster: &Cluster,
     store: &KvsStore,
-    facts: Facts<'_>,
+    valid: &ValidStore,
+    observed: &Observed,
     has_pods: bool,
 ) -> Result<(Part, Restorable), Error> {
-    let Facts { valid, observed, evidence } = facts;
     let has_archive = valid.spec.archive.is_some();
     // A store that has had an archive stays a group.
     if valid.spec.shard_of.is_some() || !has_archive && valid.group.is_none() {
         return Ok(Default::default());
     }
-    let has_failed = evidence.views.values().any(|view| view.archive.as_ref().is_some_and(|it| it.problem.is_some()));
-    let archiver = Archiver { cluster, store: valid, observed, has_pods, has_failed };
+    let archiver = Archiver { cluster, store: valid, observed, has_pods };
     let problem = match archiver.apply().await {
         Ok(problem) => problem,
         Err(error) if error.is_refusal() || error.is_invalid() => {
@@ -63,7 +63,7 @@ pub(super) async fn reconcile(
         None if hand_over::standby_name(valid, observed).is_some() => {
             (ConditionValue::no("Standby", "The archiver starts after the hand-over"), None)
         }
-        None => of_running(store, &archiver, evidence).await?,
+        None => of_running(store, &archiver, &observed.evidence).await?,
     };
     let range = restorable(cluster, store, &value, report).await;
     Ok((Part::with_condition(reasons::ARCHIVING, Some(value), valid.is_running()), range))
@@ -116,10 +116,7 @@ async fn restorable(
     let previous = previous_of_spec(store).map(|_| Restorable::of_status(store)).unwrap_or_default();
     let Some((report, archive)) = report.zip(store.spec.archive.as_ref()) else { return previous };
 
-    // With an older image, the previous range may be that of another target.
-    if report.host.is_some()
-        && let Some(event) = previous.loss(report, archive.keep_duration(), Timestamp::now())
-    {
+    if let Some(event) = previous.loss(report, archive.keep_duration(), Timestamp::now()) {
         record(cluster, store, vec![event]).await;
     }
     Restorable::of_report(report, value.is_true())

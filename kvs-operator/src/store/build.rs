@@ -3,14 +3,15 @@
 //! Invariants:
 //! * This module is pure.
 //! * It copies some values from the live objects. The PVC template is copied because it is immutable. The configuration
-//!   hash, the server image, the version of the scheduling rules, the name of the members' Secret and the restart time
-//!   are copied because changing them would restart the pods.
-//! * While the rollout of a replicated store is paused, it also copies the whole pod template.
+//!   hash, the server image, the name of the members' Secret and the restart time are copied because changing them would
+//!   restart the pods.
+//! * It copies the whole pod template while the rollout of a replicated store is paused, and for old servers.
 //! * If the store depends on a default value, the manifest sets that value explicitly, because an apply reverts manual
 //!   changes only in fields that the manifest sets.
 
 mod addons;
 pub(super) mod config_hash;
+mod kept_template;
 mod network_policy;
 mod placement;
 mod pod_template;
@@ -31,12 +32,12 @@ use serde_json::Value;
 
 pub use server_image::server_image;
 
-use server_image::{Defaults, RESTARTED_AT};
+use kept_template::KeptTemplate;
+use server_image::{RESTARTED_AT, keeps_pods, template_hash, with_running_image};
 
-use super::facts::{Evidence, Facts};
 use super::observe::Observed;
-use super::shards;
 use super::validate::ValidStore;
+use super::{old_release, shards};
 use crate::names;
 use crate::pod_layout::FOUNDED_KEY;
 
@@ -114,7 +115,7 @@ impl Manifest {
 
     /// Copies the annotation of `kubectl rollout restart` from the live pod template. If an apply removed the
     /// annotation, the pods would restart. The annotation is not part of the manifest's hash.
-    pub fn keep_restart(&mut self, live: &DynamicObject) {
+    pub(crate) fn keep_restart(&mut self, live: &DynamicObject) {
         if let Some(restarted_at) = live.data["spec"]["template"]["metadata"]["annotations"].get(RESTARTED_AT) {
             self.body["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = restarted_at.clone();
         }
@@ -122,35 +123,20 @@ impl Manifest {
 
     /// Whether the operator's last apply to the live object used this manifest.
     #[must_use]
-    pub fn was_applied_to(&self, live: &DynamicObject) -> bool {
+    pub(crate) fn was_applied_to(&self, live: &DynamicObject) -> bool {
         let hash = self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str();
         live.annotations().get(names::APPLIED_HASH).map(String::as_str) == hash
     }
 }
 
 /// The manifests of a store, in the order in which they are applied. The StatefulSet is last, because its pods need all
-/// other objects. Unlike the operator, this function never falls back to an earlier pod template.
+/// other objects.
 #[must_use]
 pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
-    manifests(Facts { valid: store, observed, evidence: &Evidence::default() })
-}
-
-/// Builds the manifests of a store, in the order in which they are applied.
-#[doc(hidden)]
-#[must_use]
-pub fn manifests(facts: Facts<'_>) -> Vec<Manifest> {
-    let Facts { valid: store, observed, evidence } = facts;
-    let live = observed.stateful_set.as_ref();
-    let mut set = server_image::choose(store, observed, |store, Defaults { placement, restore_inherits }| {
-        let config_hash = config_hash::of(&store.config, live);
-        let template = pod_template::build(store, &config_hash, observed, placement);
-        let mut set = stateful_set::build(store, template, live);
-        let of_restore = if restore_inherits { store } else { &store.without_inherited_settings() };
-        observed.source.add_to(of_restore, &mut set, live, &observed.pods);
-        set
-    });
+    let evidence = &observed.evidence;
+    let mut set = choose_stateful_set(store, observed);
     if let Some(fallback) = &evidence.fallback {
-        fallback.apply_to(&mut set, live);
+        fallback.apply_to(&mut set, observed.stateful_set.as_ref());
     }
 
     let optional = [
@@ -170,6 +156,45 @@ pub fn manifests(facts: Facts<'_>) -> Vec<Manifest> {
     manifests.push(Manifest::new(ManagedKind::ConfigMap, &config_map(store, observed)));
     manifests.push(Manifest::new(ManagedKind::StatefulSet, &set));
     manifests
+}
+
+/// Whether the spec of an old group asks for other pods, which the operator does not roll out.
+pub(super) fn is_change_refused(store: &ValidStore, observed: &Observed) -> bool {
+    let Some(live) = &observed.stateful_set else { return false };
+    if old_release::of_group(store, observed).is_none() {
+        return false;
+    }
+
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
+    let is_scaled = store.group.map(i32::from) != Some(store.spec.replicas);
+    is_scaled || KeptTemplate { store, live, wanted }.is_outdated()
+}
+
+/// Builds the StatefulSet with the image of the existing pods, unless a change restarts them anyway.
+fn choose_stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
+    let Some(live) = &observed.stateful_set else { return wanted };
+
+    if old_release::of_servers(observed).is_some() {
+        let kept = KeptTemplate { store, live, wanted };
+        if !kept.is_outdated() || old_release::of_group(store, observed).is_some() {
+            return kept.into_stateful_set();
+        }
+    } else if keeps_pods(&wanted, live) {
+        return wanted;
+    }
+    stateful_set_of(store, observed)
+}
+
+fn stateful_set_of(store: &ValidStore, observed: &Observed) -> StatefulSet {
+    let live = observed.stateful_set.as_ref();
+    let template = pod_template::build(store, &config_hash::of(&store.config, live), observed);
+    let mut set = stateful_set::build(store, template, live);
+    observed.source.add_to(store, &mut set, live, &observed.pods);
+
+    let hash = template_hash(store, &set, live);
+    set.annotations_mut().insert(names::TEMPLATE_HASH.to_owned(), hash);
+    set
 }
 
 /// The service account of the server. It has no permissions, and the pod gets no token.

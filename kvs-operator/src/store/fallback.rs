@@ -9,7 +9,6 @@ use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt;
 
 use super::group::member_list;
-use super::observe::Observed;
 use super::probation::Probation;
 use crate::diagnosis::{explain, is_on_silent_node, is_ready};
 use crate::error::Error;
@@ -30,10 +29,11 @@ pub(super) struct Fallback {
 impl Fallback {
     pub(super) async fn find(
         cluster: &Cluster,
-        observed: &Observed,
+        set: &StatefulSet,
+        pods: &[Pod],
         probation: Probation,
     ) -> Result<Option<Self>, Error> {
-        let Some((set, failed, working)) = revisions(observed, probation) else { return Ok(None) };
+        let Some((failed, working)) = revisions(set, pods, probation) else { return Ok(None) };
         let revision =
             match cluster.objects::<ControllerRevision>(&set.namespace().unwrap_or_default()).get(working).await {
                 Err(error) if error.is_refusal() => None,
@@ -69,19 +69,22 @@ pub(super) fn new_revision(set: &StatefulSet) -> Option<&String> {
     set.annotations().get(FAILED_REVISION).or_else(|| status?.update_revision.as_ref())
 }
 
-/// The StatefulSet, the revision that a pod fails with, and the one that other pods work with.
-pub(super) fn revisions(observed: &Observed, probation: Probation) -> Option<(&StatefulSet, &String, &String)> {
-    let set = observed.stateful_set.as_ref()?;
+/// The revision that a pod fails with, and the one that other pods work with.
+pub(super) fn revisions<'a>(
+    set: &'a StatefulSet,
+    pods: &'a [Pod],
+    probation: Probation,
+) -> Option<(&'a String, &'a String)> {
     let failed = new_revision(set)?;
     let has_begun = Fallback::is_used_by(set);
-    let (new, old): (Vec<&Pod>, Vec<&Pod>) = observed.pods.iter().partition(|pod| revision_of(pod) == Some(failed));
+    let (new, old): (Vec<&Pod>, Vec<&Pod>) = pods.iter().partition(|pod| revision_of(pod) == Some(failed));
     if !shows_failure(&new, has_begun, probation) {
         return None;
     }
 
     let usable = old.into_iter().filter(|pod| has_begun || is_ready(pod) && probation.failure_of(pod).is_none());
     let working = usable.max_by_key(|pod| (probation.is_passed_by(pod), is_ready(pod)))?;
-    Some((set, failed, revision_of(working)?))
+    Some((failed, revision_of(working)?))
 }
 
 /// Whether a container of the pods with one template has exited, or one of them is down while none has passed.

@@ -6,10 +6,9 @@ use serde_json::{Value, json};
 
 use super::apply::Outcome;
 use super::evidence::{CAUSE_DEADLINE, Evidence};
-use super::facts::Facts;
 use super::group::{MEMBERS_FLAG, View};
 use super::observe::Observed;
-use super::status::{Features, StatusInput, describe};
+use super::status::{Features, StatusInput, report};
 use super::validate::{Settings, ValidStore, validate};
 use crate::crd::KvsStore;
 
@@ -55,7 +54,6 @@ pub(super) struct World {
     pub(super) store: KvsStore,
     pub(super) valid: ValidStore,
     pub(super) observed: Observed,
-    pub(super) evidence: Evidence,
 }
 
 impl World {
@@ -71,19 +69,15 @@ impl World {
         }});
         let pods = revisions.iter().enumerate().map(|(ordinal, revision)| pod(ordinal, revision, leader.is_some()));
         let stateful_set = serde_json::from_value(set).unwrap();
-        let observed = Observed { stateful_set, pods: pods.collect(), ..Observed::default() };
         let evidence = Evidence { unchanged_for: CAUSE_DEADLINE, ..Evidence::default() };
-        let mut world = Self { store, valid, observed, evidence };
+        let observed = Observed { stateful_set, pods: pods.collect(), evidence, ..Observed::default() };
+        let mut world = Self { store, valid, observed };
         for ordinal in 0..count {
             world.reports(ordinal, json!({"leader": leader.map(address)}));
         }
         world.observed.reports.group = leader.map(|leader| world.view(leader).group.clone());
         world.observed.reports.is_serving = leader.is_some();
         world
-    }
-
-    pub(super) fn facts(&self) -> Facts<'_> {
-        Facts { valid: &self.valid, observed: &self.observed, evidence: &self.evidence }
     }
 
     /// Sets the view of a member to that of a voter without a leader, changed by `fields`.
@@ -95,13 +89,14 @@ impl World {
                               "members": members});
         let Value::Object(fields) = fields else { panic!("the fields are an object") };
         view.as_object_mut().unwrap().extend(fields);
-        self.evidence
+        self.observed
+            .evidence
             .views
             .insert(format!("orders-{ordinal}"), View::new(serde_json::from_value(view).unwrap(), false));
     }
 
     pub(super) fn view(&mut self, ordinal: usize) -> &mut View {
-        self.evidence.views.get_mut(&format!("orders-{ordinal}")).unwrap()
+        self.observed.evidence.views.get_mut(&format!("orders-{ordinal}")).unwrap()
     }
 
     pub(super) fn loses_disk(&mut self, ordinal: usize) {
@@ -116,7 +111,7 @@ impl World {
     /// Replaces the status of a pod, whose server then does not respond.
     pub(super) fn has_status(&mut self, ordinal: usize, status: Value) {
         self.observed.pods[ordinal].status = serde_json::from_value(status).unwrap();
-        self.evidence.views.remove(&format!("orders-{ordinal}"));
+        self.observed.evidence.views.remove(&format!("orders-{ordinal}"));
     }
 
     pub(super) fn never_starts(&mut self, ordinal: usize) {
@@ -149,7 +144,7 @@ pub(super) fn condition(world: &World, name: &str) -> String {
         is_crd_outdated: false,
         now: Timestamp::from_second(30).unwrap(),
     };
-    let conditions = describe(&input, &world.evidence, &Features::default()).status.conditions;
+    let conditions = report(&input, &Features::default()).status.conditions;
     let found = conditions.iter().find(|condition| condition.type_ == name).unwrap();
     format!("{} {}: {}", found.status, found.reason, found.message)
 }

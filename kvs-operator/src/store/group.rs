@@ -1,11 +1,10 @@
 //! Reads from the objects of a store whether it is a Raft group, and how many members it has. This module performs no
 //! I/O.
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use kube::ResourceExt;
 
-pub use kvs_resources::group::{Group, GroupMember};
-pub(super) use kvs_resources::group::{View, pod_at};
+pub(super) use kvs_resources::group::{Group, View, pod_at};
 
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
@@ -19,9 +18,14 @@ pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
 }
 
+/// The server's container in a pod or a pod template.
+pub(super) fn server_of(pod: &PodSpec) -> Option<&Container> {
+    pod.containers.iter().find(|container| container.name == SERVER_CONTAINER)
+}
+
 /// The value of `MEMBERS_FLAG` in a pod or a pod template; `None` if its server runs alone.
 pub(super) fn member_list(pod: &PodSpec) -> Option<&str> {
-    let command = pod.containers.iter().find(|container| container.name == SERVER_CONTAINER)?.command.as_ref()?;
+    let command = server_of(pod)?.command.as_ref()?;
     command.iter().skip_while(|word| *word != MEMBERS_FLAG).nth(1).map(String::as_str)
 }
 

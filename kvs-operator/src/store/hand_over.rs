@@ -7,7 +7,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kvs_protocol::hand_over::{Following, MAX_STANDBY_LAG_MS};
 use kvs_resources::reasons;
 
-use super::facts::{Evidence, Facts};
+use super::evidence::Evidence;
 use super::member_poller::poll_standby;
 use super::observe::Observed;
 use super::part::{Part, RETRY};
@@ -32,10 +32,14 @@ pub(super) fn standby_name<'a>(store: &'a ValidStore, observed: &Observed) -> Op
 }
 
 /// Also returns `status.followedUntil`.
-pub(super) async fn reconcile(cluster: &Cluster, store: &KvsStore, facts: Facts<'_>) -> (Part, Option<String>) {
-    let Facts { valid, observed, evidence } = facts;
+pub(super) async fn reconcile(
+    cluster: &Cluster,
+    store: &KvsStore,
+    valid: &ValidStore,
+    observed: &Observed,
+) -> (Part, Option<String>) {
     let Some(name) = standby_name(valid, observed).filter(|_| valid.is_running()) else {
-        return (Part { fault: sealed(evidence), ..Part::default() }, None);
+        return (Part { fault: sealed(&observed.evidence), ..Part::default() }, None);
     };
     let shortage = quota::check(cluster, valid, observed).await;
     let report = match observed.pods.first() {

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 
 use super::fallback::{Fallback, new_revision, revision_of};
 use super::members::is_leaving;
-use super::observe::Observed;
+use super::observed::Observed;
 use super::probation::Probation;
 use super::validate::ValidStore;
 use crate::diagnosis::is_ready;
@@ -28,7 +28,8 @@ pub(super) struct Hold<'a> {
 
 impl<'a> Hold<'a> {
     /// Prefers a pod that has failed.
-    pub(super) fn find(store: &ValidStore, observed: &'a Observed, probation: Probation) -> Option<Self> {
+    pub(super) fn find(store: &ValidStore, observed: &'a Observed) -> Option<Self> {
+        let probation = Probation::new(store, observed.evidence.now);
         let set = observed.stateful_set.as_ref().filter(|_| store.is_running())?;
         let revision = new_revision(set)?;
 

@@ -28,6 +28,7 @@ use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
 use kvs_protocol::hand_over::Following;
+use kvs_protocol::release::Release;
 use kvs_protocol::shards::Status as ShardsReport;
 use kvs_protocol::status::{Replication, Status};
 use tokio::net::TcpStream;
@@ -77,6 +78,8 @@ pub struct Reports {
     /// Whether at least one member can serve requests. A member of a replicated store can serve only if it reports a
     /// leader.
     pub is_serving: bool,
+    /// The version of each server that has ever responded, by the name of its pod.
+    pub releases: BTreeMap<String, Release>,
 }
 
 /// A pod, with the results of polling it.
@@ -106,6 +109,8 @@ struct Member {
     shards: Option<ShardsReport>,
     /// See [`Status::tokens_check`].
     tokens_check: Option<u16>,
+    /// The version in the last response that the pod has sent.
+    release: Option<Release>,
 }
 
 impl Member {
@@ -126,6 +131,7 @@ impl Member {
             wanted_bytes: None,
             shards: None,
             tokens_check: None,
+            release: None,
         }
     }
 
@@ -144,6 +150,9 @@ impl Member {
         let has_keys = status.is_some_and(|status| status.keys > Some(0));
         let view = status.and_then(|status| status.replication.clone()).map(|report| View::new(report, has_keys));
         self.responds = status.is_some();
+        if let Some(status) = status {
+            self.release = status.version.parse().ok();
+        }
         let before = std::mem::replace(&mut self.view, view);
         let wanted_bytes = status
             .and_then(|status| growth::wanted_bytes(status.volume?, status.read_only?, status.evicts == Some(true)));
@@ -244,6 +253,7 @@ impl MemberPoller {
             full_volumes: members.iter().filter(|member| member.is_full).map(|member| member.pod.clone()).collect(),
             group: leader.map(|view| view.group.clone()),
             is_serving: members.iter().any(Member::is_serving),
+            releases: members.iter().filter_map(|member| Some((member.pod.clone(), member.release.clone()?))).collect(),
         };
         self.members().insert(store, members);
         reports

@@ -16,7 +16,8 @@ use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 
 use super::group::{self, member_list, recorded_pods};
-use super::observe::Observed;
+use super::observed::Observed;
+use super::old_release;
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
 use crate::crd::RolloutMode;
@@ -24,7 +25,7 @@ use crate::diagnosis::is_ready;
 use crate::names;
 
 /// The server flag that lists the addresses of all members.
-pub const MEMBERS_FLAG: &str = group::MEMBERS_FLAG;
+pub(crate) const MEMBERS_FLAG: &str = group::MEMBERS_FLAG;
 
 /// The maximum length of a DNS name, in bytes.
 const DNS_NAME_LIMIT_BYTES: usize = 253;
@@ -74,8 +75,9 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     // While volumes are replaced, the StatefulSet and the first PVC can both be missing.
     let orphaned = observed.orphans().filter_map(|pod| listed_in(pod.spec.as_ref()?)).max();
     let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods)).or(orphaned);
-    // While a rollout is paused, new pods get the old template, so the member list must not change.
-    let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
+    // While the live template is kept, new pods get its member list, so that list must not change.
+    let is_paused = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
+    let is_held = is_paused || old_release::of_group(&store, observed).is_some();
     let (members, group) = match (live, live.and_then(listed), noted) {
         // A deleted store left PVCs that still hold the state of its Raft group. Start all members of that group.
         (None, _, Some(noted)) => (noted, Some(noted)),
@@ -121,7 +123,10 @@ fn is_restoring(observed: &Observed) -> bool {
 
 /// The PVCs left by members of a deleted store with this name. Their data must not be mixed with the data of this
 /// store.
-pub fn former_claims<'a>(store: &str, observed: &'a Observed) -> impl Iterator<Item = &'a PersistentVolumeClaim> {
+pub(crate) fn former_claims<'a>(
+    store: &str,
+    observed: &'a Observed,
+) -> impl Iterator<Item = &'a PersistentVolumeClaim> {
     let has_group = observed.stateful_set.as_ref().and_then(|set| listed(set.spec.as_ref()?)).is_some();
     let first = names::claim(store, 0);
     observed.claims.iter().filter(move |claim| !has_group && claim.name_any() != first)

@@ -62,7 +62,7 @@ impl Observer {
         let reports = self.poller.reports(store, &pods).await;
         let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
         let source = restore_mark::correct(source, store, stateful_set.as_ref(), &claims);
-        let observed = Observed { stateful_set, pods, claims, reports, secrets, source: BootstrapSource::None, kinds };
+        let observed = Observed { stateful_set, pods, claims, reports, secrets, kinds, ..Observed::default() };
         let source = restore_if_empty::source(store, &observed).unwrap_or(source);
         let set = observed.stateful_set.as_ref();
         let source = source.check_secrets(&self.cluster, &namespace, set, &observed.pods).await?;

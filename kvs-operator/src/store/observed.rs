@@ -1,9 +1,10 @@
-//! Defines `Observed`, the existing objects of a store at the start of a reconcile.
+//! Defines `Observed`, the actual state of a store at the start of a reconcile.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
 
+use super::evidence::Evidence;
 use super::member_poller::Reports;
 use super::members_secret;
 use super::restore::BootstrapSource;
@@ -19,7 +20,7 @@ pub struct KnownKinds {
     pub pod_monitors: bool,
 }
 
-/// The existing objects of a store.
+/// The existing objects of a store, and the reports of its members.
 #[derive(Debug, Clone, Default)]
 pub struct Observed {
     /// Its StatefulSet.
@@ -36,6 +37,9 @@ pub struct Observed {
     pub source: BootstrapSource,
     /// The optional CRDs that are installed in the cluster.
     pub kinds: KnownKinds,
+    /// The views of the members, and the causes of a stall. It is collected last, because it depends on the number of
+    /// members that the other fields decide. A store with an invalid spec has none.
+    pub evidence: Evidence,
 }
 
 impl Observed {

@@ -35,7 +35,7 @@ const OWN_FIELD: &str = "is set by the operator; leave it out";
 pub struct PodOverrides(PodTemplateSpec);
 
 /// The path of a rejected field, and the error message for the user.
-pub type OverrideError = (String, String);
+pub(super) type OverrideError = (String, String);
 
 impl PodOverrides {
     /// Validates the overrides.
@@ -65,15 +65,10 @@ impl PodOverrides {
     /// # Panics
     /// Never: both inputs are typed, so the result is a valid pod template.
     #[must_use]
-    pub fn apply_to(&self, template: PodTemplateSpec) -> PodTemplateSpec {
+    pub(crate) fn apply_to(&self, template: PodTemplateSpec) -> PodTemplateSpec {
         let mut value = json!(template);
         merge(&mut value, json!(self.0), "");
         serde_json::from_value(value).expect("two pod templates, merged, are a pod template")
-    }
-
-    /// Alias of [`Self::apply_to`].
-    pub fn lay_over(&self, template: PodTemplateSpec) -> PodTemplateSpec {
-        self.apply_to(template)
     }
 }
 
@@ -81,7 +76,7 @@ impl PodOverrides {
 ///
 /// # Errors
 /// If a field has the wrong type, or `T` has no such field.
-pub fn typed<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, String> {
+pub(super) fn typed<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, String> {
     let typed: T = serde_json::from_value(value.clone()).map_err(|error| not_understood(value, &error.to_string()))?;
     match first_lost(value, &json!(typed), "") {
         Some(path) => Err(format!("{path} is not a field of a pod, or is null; correct it or leave it out")),

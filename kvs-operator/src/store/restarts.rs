@@ -15,13 +15,12 @@
 mod tests;
 
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::status::Cause;
 
-use super::facts::{Evidence, Facts};
 use super::fallback::Fallback;
 use super::group::{Group, View, is_replicated, pod_at};
+use super::hold::Hold;
 use super::members::is_leaving;
 use super::observe::Observed;
 use super::probation::Probation;
@@ -33,21 +32,10 @@ use crate::names::REVISION;
 use crate::problem::Effect;
 
 /// The next pod to delete, so that Kubernetes recreates it with the new template; `None` if no pod may be deleted yet.
-/// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself. This function
-/// has only the leader's report, so it never chooses a running member of a group without a leader.
+/// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
-    let evidence = Evidence::at(Timestamp::now());
-    let chosen = pod_to_replace(Facts { valid: store, observed, evidence: &evidence })?;
-    // The result must outlive the facts.
-    observed.pods.iter().find(|pod| std::ptr::eq(*pod, chosen))
-}
-
-/// Chooses the outdated pod to delete; `None` if no pod may be deleted yet.
-#[doc(hidden)]
-#[must_use]
-pub fn pod_to_replace(facts: Facts<'_>) -> Option<&Pod> {
-    let Facts { valid: store, observed, evidence } = facts;
+    let evidence = &observed.evidence;
     let update = store.spec.update;
     let is_ours = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
     if store.members == 1 || !is_ours || !store.is_running() || evidence.missing_secret.is_some() {
@@ -64,7 +52,7 @@ pub fn pod_to_replace(facts: Facts<'_>) -> Option<&Pod> {
     }
 
     let probation = Probation::new(store, evidence.now);
-    let members = Members { store, observed, evidence, probation, revision: update_revision(observed)? };
+    let members = Members { store, observed, probation, revision: update_revision(observed)? };
     let outdated = || reachable().filter(|pod| members.is_outdated(pod));
     let is_down = |pod: &&Pod| {
         has_never_run(pod)
@@ -102,7 +90,6 @@ pub(super) fn is_rolled_out(observed: &Observed) -> bool {
 struct Members<'a> {
     store: &'a ValidStore,
     observed: &'a Observed,
-    evidence: &'a Evidence,
     probation: Probation,
     revision: &'a String,
 }
@@ -130,18 +117,18 @@ impl Members<'_> {
         let is_growing = matches!(ready[..], [first] if !is_replicated(first));
         // If all members agree that they have no leader, a restart affects no client. The old template may even be the
         // cause of the outage.
-        let is_down =
-            self.evidence.is_leaderless() && pods.iter().all(|pod| self.view(pod).is_some() || self.leaves(pod));
+        let is_down = self.observed.evidence.is_leaderless()
+            && pods.iter().all(|pod| self.view(pod).is_some() || self.leaves(pod));
         self.observed.reports.group.as_ref().map_or(is_growing || is_down, Group::is_complete)
     }
 
     /// Whether the new template has worked for long enough to replace an outdated pod. If that pod has not passed its
     /// own probation, as after a revert, one pod that has passed with the new template is enough.
     fn may_give_template(&self, outdated: &Pod) -> bool {
-        let Self { store, observed, evidence, probation, .. } = self;
+        let Self { store, observed, probation, .. } = self;
         let has_worked = observed.pods.iter().any(|pod| !self.is_outdated(pod) && probation.is_passed_by(pod));
 
-        evidence.hold(store, observed).is_none() || has_worked && !probation.is_passed_by(outdated)
+        Hold::find(store, observed).is_none() || has_worked && !probation.is_passed_by(outdated)
     }
 
     /// Whether a pod runs and, if it has the new template, serves.
@@ -161,7 +148,8 @@ impl Members<'_> {
     /// has the current one, and the others get it when they restart.
     fn reaches_others(&self, pod: &Pod) -> bool {
         self.view(pod).iter().flat_map(|view| &view.unreachable).all(|unreachable| {
-            unreachable.cause == Cause::Secret || !self.evidence.views.contains_key(pod_at(&unreachable.address))
+            unreachable.cause == Cause::Secret
+                || !self.observed.evidence.views.contains_key(pod_at(&unreachable.address))
         })
     }
 
@@ -178,6 +166,6 @@ impl Members<'_> {
     }
 
     fn view(&self, pod: &Pod) -> Option<&View> {
-        self.evidence.views.get(&pod.name_any())
+        self.observed.evidence.views.get(&pod.name_any())
     }
 }

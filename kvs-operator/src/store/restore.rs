@@ -37,7 +37,7 @@ use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
 /// The condition reason while the backup to restore is not complete yet.
-pub const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
+pub(crate) const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
 /// The pod annotation that describes a backup in a bucket while it is restored.
 const RESTORING: &str = "kvs.aryavarth.io/restoring";
 
@@ -56,10 +56,6 @@ pub enum BootstrapSource {
 }
 
 impl BootstrapSource {
-    /// Alias of [`Self::None`].
-    #[expect(non_upper_case_globals, reason = "an alias of a variant")]
-    pub const Nothing: Self = Self::None;
-
     /// Finds the source of a store's initial data. `set` is the store's StatefulSet, if it exists.
     ///
     /// # Errors
@@ -137,21 +133,10 @@ impl BootstrapSource {
         }
     }
 
-    /// Alias of [`Self::of_backup`].
-    pub fn judge(name: &str, restored: Option<&Restored>, backup: Option<&KvsBackup>) -> Self {
-        Self::of_backup(name, restored, backup)
-    }
-
-    /// Determines the source for a store whose `spec.bootstrap` names a directory. The init container verifies the
-    /// backup during the restore.
+    /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket. The
+    /// init container verifies the backup during the restore.
     #[must_use]
-    pub fn of_directory(directory: &BackupDirectory, restored: Option<&Restored>) -> Self {
-        let BackupDirectory { claim_name, path } = directory.clone();
-        Self::unless_restored(Restored { claim_name, path, ..Restored::default() }, restored)
-    }
-
-    /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket.
-    pub(super) fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
+    pub fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
         let Bootstrap { persistent_volume_claim, object_storage, newest, until, standby, .. } = bootstrap;
         let (claim_name, path) = match (persistent_volume_claim.clone(), object_storage) {
             (Some(BackupDirectory { claim_name, path }), _) => (claim_name, path),
@@ -162,10 +147,7 @@ impl BootstrapSource {
         let (object_storage, newest) = (object_storage.as_ref().map(without_path), newest.filter(|newest| *newest));
         let (until, standby) = (until.clone(), standby.clone());
         let source = Restored { claim_name, path, object_storage, newest, until, standby, ..Restored::default() };
-        Self::unless_restored(source, restored)
-    }
 
-    fn unless_restored(source: Restored, restored: Option<&Restored>) -> Self {
         let restored = restored.filter(|restored| {
             Restored { newest_path: None, point: None, shards: None, ..(*restored).clone() } == source
         });
@@ -183,25 +165,15 @@ impl BootstrapSource {
         }
     }
 
-    /// Alias of [`Self::or_in_progress`].
-    pub fn or_begun(self, name: &str, store_uid: &str, set: Option<&StatefulSet>) -> Self {
-        self.or_in_progress(name, store_uid, set)
-    }
-
     /// The problem with the backup, if any, that prevents the operator from creating the store's pods.
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {
         if let Self::Unavailable(problem) = self { Some(problem) } else { None }
     }
 
-    /// Alias of [`Self::problem`].
-    pub fn blocked(&self) -> Option<&Problem> {
-        self.problem()
-    }
-
     /// Adds the init container that restores the backup. After the restore, the container stays in the template until
     /// the operator can remove it without an extra restart.
-    pub fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
+    pub(crate) fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
         let (Self::Backup(source) | Self::Restored(source)) = self else { return };
         let Some(spec) = &mut set.spec else { return };
         let mut template = spec.template.clone();
@@ -404,7 +376,6 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     if !source.sha256.is_empty() {
         command.extend(["--sha256", &source.sha256]);
     }
-    // An older server rejects this flag. Without it, that server would report the URL as a damaged backup.
     command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
     command.extend(source.newest.map(|_| "--newest"));
     command.extend(source.until.iter().flat_map(|until| ["--until", until]));

@@ -109,8 +109,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::store::build::manifests;
-    use crate::store::facts::{Evidence, Facts};
+    use crate::store::build::build;
     use crate::store::fixture::store;
     use crate::store::members::next_members;
     use crate::store::validate::{Settings, validate};
@@ -125,7 +124,7 @@ mod tests {
         observed.source = source(store, observed).unwrap_or_default();
         let valid = validate(store, &Settings { server_image: "kvs:1".into() }).unwrap();
         let valid = &next_members(valid, observed);
-        let mut set = manifests(Facts { valid, observed, evidence: &Evidence::default() }).pop().unwrap().body;
+        let mut set = build(valid, observed).pop().unwrap().body;
         set["metadata"]["uid"] = "set".into();
         observed.stateful_set = serde_json::from_value(set.clone()).unwrap();
         set["spec"].take()

@@ -20,17 +20,15 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 
-use super::members_secret;
 use super::validate::{ServerTls, ValidStore};
 use crate::crd::SecretKeyRef;
 use crate::error::Error;
-use crate::names;
 use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
 /// The condition reason while cert-manager has not created the Secret yet.
-pub const CERTIFICATE_PENDING: &str = "CertificatePending";
+pub(crate) const CERTIFICATE_PENDING: &str = "CertificatePending";
 
 /// A certificate should be renewed when it expires in less than this many seconds (two weeks).
 const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
@@ -85,11 +83,6 @@ impl Certificate {
             Validity::Valid
         }
     }
-
-    /// Alias of [`Self::validity`].
-    pub fn age(&self, now: Timestamp) -> Validity {
-        self.validity(now)
-    }
 }
 
 impl Secrets {
@@ -126,15 +119,6 @@ impl Secrets {
         let token = self.token.as_ref().and_then(|token| token.as_ref().err());
         token.into_iter().chain(self.certificate.as_ref().and_then(|certificate| certificate.as_ref().err()))
     }
-}
-
-/// Creates the Secret with which the members of a store authenticate, if it does not exist yet. An existing Secret is
-/// never overwritten, so an administrator may change it.
-///
-/// # Errors
-/// When the API server refuses the Secret or does not respond.
-pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Result<(), Error> {
-    members_secret::create(cluster, store, &names::peers_secret(&store.name, &store.owner.uid)).await
 }
 
 /// Checks the Secret that holds the token.

@@ -31,11 +31,11 @@ use owned::{Found, Write};
 use plan::Plan;
 use summary::ShardFacts;
 
-use super::evidence::Evidence;
+use super::group::server_of;
 use super::observe::{Observed, Observer};
 use super::restarts::is_rolled_out;
 use super::validate::ValidStore;
-use super::{generated_secret, in_place, members, members_secret, secrets};
+use super::{generated_secret, in_place, members, members_secret, old_release, secrets};
 use crate::crd::{KvsStore, ShardsStatus};
 use crate::error::Error;
 use crate::names;
@@ -67,6 +67,10 @@ impl Shards {
         let Some(wanted) = store.spec.shards else { return Ok(None) };
         let (cluster, report) = (&observer.cluster, observer.poller.shards(store));
         let previous = previous(store);
+        let reached = plan::reached_count(&previous, report.as_ref()).min(wanted);
+        let too_old = too_old_for_new_shards(valid, observed).filter(|_| reached < wanted);
+        let wanted = if too_old.is_some() { reached } else { wanted };
+
         let restore = in_place::of(store).filter(Restore::is_unfinished);
         let needed = restore.map_or(wanted, |restore| restore.plan.shards.min(MAX_SHARDS).cast_signed().max(wanted));
         let plan = |count| Plan::new(needed, count, &previous, report.as_ref(), &observed.source, Timestamp::now());
@@ -77,8 +81,7 @@ impl Shards {
             found.push(Found::of(valid, number, shard));
         }
         let mut obstacle =
-            found.iter().take_while(|shard| shard.number < plan(wanted).needed).find_map(Found::conflict);
-        let reached = plan::reached_count(&previous, report.as_ref()).min(wanted);
+            found.iter().take_while(|shard| shard.number < plan(wanted).needed).find_map(Found::conflict).or(too_old);
         if obstacle.is_none() {
             // The shards of a backup must serve, whatever names the certificate has.
             obstacle = match plan(wanted).is_restoring {
@@ -175,8 +178,16 @@ impl Shards {
 }
 
 /// Whether all members of shard 0 are ready and have the current pod template.
-pub(super) fn is_stable(observed: &Observed, evidence: &Evidence) -> bool {
-    evidence.is_whole && is_rolled_out(observed)
+pub(super) fn is_stable(observed: &Observed) -> bool {
+    observed.evidence.is_whole && is_rolled_out(observed)
+}
+
+/// Returns a problem if the servers of shard 0 are old, and a new shard would get another image.
+fn too_old_for_new_shards(valid: &ValidStore, observed: &Observed) -> Option<Problem> {
+    let release = old_release::of_servers(observed)?;
+    let running = server_of(observed.template()?)?.image.as_ref()?;
+
+    (*running != valid.image).then(|| Problem::degrades(reasons::IMAGE_TOO_OLD, old_release::advice(valid, &release)))
 }
 
 fn previous(store: &KvsStore) -> ShardsStatus {

@@ -16,6 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvs_protocol::config::CLIENT_PORT;
 use kvs_protocol::kubernetes::in_place::Restore;
+use kvs_resources::image::image_tag;
 use kvs_resources::reasons;
 
 pub use changes::change_events;
@@ -27,15 +28,15 @@ use warning::Warnings;
 
 use super::apply::{NameConflict, Outcome, Owner};
 use super::archive::Restorable;
-use super::build::server_image;
+use super::build::{is_change_refused, server_image};
 use super::evidence::Evidence;
 use super::hold::Hold;
 use super::observe::Observed;
 use super::part::Part;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
-use super::validate::{ValidStore, ValidationError, image_tag};
-use super::{hand_over, in_place, restore_if_empty, volumes};
+use super::validate::{ValidStore, ValidationError};
+use super::{hand_over, in_place, old_release, restore_if_empty, volumes};
 use crate::crd::{
     ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus, find_condition,
 };
@@ -75,7 +76,6 @@ pub struct Report {
 }
 
 /// The results of reconciling the optional features of a store. The default describes a store without them.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct Features {
     pub(super) shards: Summary,
@@ -87,18 +87,9 @@ pub struct Features {
     pub(super) restore: Option<Restore>,
 }
 
-/// Builds the status, without the problems that need a deadline or the views of all members.
+/// Builds the status and its events.
 #[must_use]
-pub fn report(input: &StatusInput<'_>) -> Report {
-    let mut report = describe(input, &Evidence::at(input.now), &Features::default());
-    report.status.restore_in_place = input.store.status.as_ref().and_then(|status| status.restore_in_place.clone());
-    report
-}
-
-/// Builds the status and its events. A store with an invalid spec has a status too, so the input is not `Facts`.
-#[doc(hidden)]
-#[must_use]
-pub fn describe(input: &StatusInput<'_>, evidence: &Evidence, features: &Features) -> Report {
+pub fn report(input: &StatusInput<'_>, features: &Features) -> Report {
     let Features { shards, parts, followed_until, restorable, restore } = features;
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
@@ -117,7 +108,7 @@ pub fn describe(input: &StatusInput<'_>, evidence: &Evidence, features: &Feature
     };
 
     let (Conditions { list: conditions, mut events, .. }, is_progressing) =
-        conditions(input, own, evidence, shards, parts, rollout, &held);
+        conditions(input, own, shards, parts, rollout, &held);
 
     let holds = |kind| find_condition(&conditions, kind).is_some_and(|found| found.status == "True");
     let serves = holds(ConditionType::Ready) || holds(ConditionType::Available) && observed.reports.is_serving;
@@ -157,7 +148,6 @@ pub fn describe(input: &StatusInput<'_>, evidence: &Evidence, features: &Feature
 fn conditions<'a>(
     input: &StatusInput<'a>,
     own: &Observed,
-    evidence: &Evidence,
     shards: &Summary,
     parts: &[Part],
     rollout: Rollout,
@@ -168,7 +158,7 @@ fn conditions<'a>(
     // A store is hibernated only when all its shards have stopped.
     let rollout =
         Rollout { existing: rollout.existing.max(i32::from(shards.has_pods && !rollout.is_running)), ..rollout };
-    let hold = valid.and_then(|valid| evidence.hold(valid, own));
+    let hold = valid.and_then(|valid| Hold::find(valid, own));
     let hold = hold.filter(|hold| hold.has_outdated_pods || shards.has_outdated);
     let cause = cause_in_pods(store, own, hold).or_else(|| restore_if_empty::waiting(store, own));
     let accepted = accepted(validation, outcome);
@@ -178,10 +168,8 @@ fn conditions<'a>(
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
     let work = progress::of_members(store, observed, rollout, held, cause.as_ref(), &ready_summary);
-    let no_evidence = Evidence::default();
-    let evidence = if is_former_leaving { &no_evidence } else { evidence };
     let pending = pending(input, rollout, &work).filter(|_| !hold.is_some_and(Hold::needs_only_time));
-    let fault = fault(input, own, evidence, cause.as_ref(), pending);
+    let fault = fault(input, own, cause.as_ref(), pending);
     let fault = parts.iter().find_map(|part| part.fault.clone()).or(fault);
     let fault = fault.or_else(|| shards.fault.clone());
     let work = work.or_waiting(shards).or_following(parts).with_hold(hold);
@@ -220,7 +208,7 @@ fn conditions<'a>(
         Some(_) => {
             ConditionValue::no(reasons::RESTORING_IN_PLACE, "The members are stopped while the data is replaced")
         }
-        None => available(rollout, own.reports.is_serving, evidence, ready_summary),
+        None => available(rollout, own.reports.is_serving, &own.evidence, ready_summary),
     };
     let outage =
         shards.outage.as_ref().filter(|_| available.is_true()).map(|why| ConditionValue::no("NotServing", why));
@@ -296,20 +284,14 @@ fn runs_init_container(pod: &Pod) -> bool {
 
 /// The most urgent problem that a user must resolve. A PVC that is being deleted has the highest priority, because its
 /// data is lost as soon as its pod stops.
-fn fault(
-    input: &StatusInput<'_>,
-    own: &Observed,
-    evidence: &Evidence,
-    cause: Option<&Problem>,
-    pending: Option<&str>,
-) -> Option<Problem> {
+fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>, pending: Option<&str>) -> Option<Problem> {
     let StatusInput { validation, observed, outcome, now, .. } = input;
     let valid = validation.ok();
     let deleted = own
         .claims
         .iter()
         .find_map(|claim| volumes::replaceable(claim, own).or_else(|| volumes::deleted(claim, &own.pods)));
-    let stall = valid.map(|store| Stall { store, observed: own, evidence });
+    let stall = valid.map(|store| Stall { store, observed: own });
     // A write of this reconcile is progress, which the evidence does not show yet.
     let has_written = !outcome.changes.is_empty() && !valid.is_some_and(ValidStore::is_paused);
     let taken = outcome.conflicts.iter().find(|conflict| conflict.blocks() && conflict.owner == Owner::Other);
@@ -335,14 +317,21 @@ fn fault(
         .or(taken)
         .or(failed)
         .or_else(|| blocking.copied().or(source).cloned())
-        .or_else(|| evidence.missing_secret.clone())
+        .or_else(|| own.evidence.missing_secret.clone())
         .or_else(|| stall?.lost_majority())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
         .or_else(|| full_volume(own, valid))
         .or_else(|| stall?.find(pending.filter(|_| !has_written), *now))
+        .or_else(|| refused_change(valid?, own))
         // Problems with Secrets and certificate validity come last, because running servers keep working.
         .or_else(unusable)
         .or_else(old_certificate)
+}
+
+fn refused_change(store: &ValidStore, observed: &Observed) -> Option<Problem> {
+    let release = old_release::of_group(store, observed).filter(|_| store.is_running())?;
+    let message = format!("a change is not applied: {}", old_release::advice(store, &release));
+    is_change_refused(store, observed).then(|| Problem::degrades(reasons::IMAGE_TOO_OLD, message))
 }
 
 fn full_volume(observed: &Observed, store: Option<&ValidStore>) -> Option<Problem> {
@@ -402,8 +391,7 @@ fn available(rollout: Rollout, is_serving: bool, evidence: &Evidence, ready_summ
     if !rollout.is_running {
         return ConditionValue::no("Hibernating", "The members are stopping, because spec.desiredState is Hibernated");
     }
-    // If no member responds to the operator's polls, the store counts as available when a majority is ready. Older
-    // servers stay ready without a leader.
+    // If no member responds to the operator's polls, the store counts as available when a majority is ready.
     if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted && !evidence.is_leaderless()) {
         let sealed = hand_over::sealed(evidence);
         sealed.as_ref().map_or_else(|| ConditionValue::yes("Serving", ready_summary), ConditionValue::because_of)

@@ -20,7 +20,7 @@ pub(crate) async fn check(cluster: &Cluster, namespace: &str, target: &BackupTar
     Ok(claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()).then(|| claim_missing(name)))
 }
 
-pub(crate) fn claim_missing(name: &str) -> Problem {
+fn claim_missing(name: &str) -> Problem {
     let message =
         format!("PersistentVolumeClaim {name} does not exist, or is being deleted; create it in this namespace");
     Problem::waits("ClaimMissing", message)

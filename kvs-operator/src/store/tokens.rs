@@ -6,7 +6,6 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
-use super::facts::Facts;
 use super::observe::{Observed, Observer};
 use super::part::Part;
 use super::validate::ValidStore;
@@ -23,9 +22,17 @@ type Report = (String, Option<u16>);
 
 /// Compares the members' tokens with the Secret. The members of other shards don't trigger this store's reconcile, so
 /// a store that `is_whole` polls until all have loaded it.
-pub(super) async fn reconcile(observer: &Observer, store: &KvsStore, facts: Facts<'_>) -> Result<Part, Error> {
-    let Facts { valid, observed, evidence } = facts;
-    Ok(Part::with_condition(TOKENS_LOADED, condition(observer, store, valid, observed).await?, evidence.is_whole))
+pub(super) async fn reconcile(
+    observer: &Observer,
+    store: &KvsStore,
+    valid: &ValidStore,
+    observed: &Observed,
+) -> Result<Part, Error> {
+    Ok(Part::with_condition(
+        TOKENS_LOADED,
+        condition(observer, store, valid, observed).await?,
+        observed.evidence.is_whole,
+    ))
 }
 
 /// The condition; `None` without a usable Secret, and if no member reports its tokens.

@@ -18,12 +18,11 @@ use kvs_protocol::names::{EngineName, SyncMode};
 use kvs_resources::image::pull_policy;
 
 pub use checks::ValidationError;
-pub use image::image_tag;
 pub use valid_store::{ServerTls, ValidStore};
 
 use checks::Checks;
 
-use crate::crd::{Archive, KvsStore};
+use crate::crd::{Archive, ConditionType, KvsStore, find_condition};
 use crate::names;
 
 /// The settings that apply to every store.
@@ -76,11 +75,13 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     let warnings =
         [server_config::durability_warning(&config), image::warning(&image), cache::warning(&spec), short_keep];
     let of_sizes = checks.sizes(&spec);
+    let ready = find_condition(store.conditions(), ConditionType::Ready);
     checks.finish(ValidStore {
         owner: names::owner_reference(store),
         members,
         group: (members > 1 || spec.has_shards() || spec.archive.is_some()).then_some(members),
         is_founded: false,
+        was_ready: ready.is_some_and(|it| it.status == "True" && it.observed_generation == store.metadata.generation),
         warnings: warnings.into_iter().flatten().chain(of_sizes).collect(),
         image_pull_policy: pull_policy(&spec, &image),
         image,

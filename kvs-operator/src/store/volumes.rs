@@ -66,7 +66,7 @@ pub(super) fn resize_error(claim: &PersistentVolumeClaim) -> Option<&str> {
 /// The merge patch that annotates the first member's PVC with the store's pod count. If a new store later adopts the
 /// PVC, it reads the count from that annotation.
 #[must_use]
-pub fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
+pub(crate) fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
     let members = store.group.map(|_| store.members.to_string())?;
     let is_noted = claim.annotations().get(names::MEMBERS) == Some(&members);
     (claim.name_any() == names::claim(&store.name, 0) && !is_noted)

@@ -16,7 +16,7 @@ use crate::schedule_rules::former;
 
 /// The number of backups for each value of the label `state`. The metric's help text explains the values.
 #[must_use]
-pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
+pub(crate) fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
     let with = |condition| backups.iter().map(AsRef::as_ref).filter(|backup| backup.has(condition)).collect::<Vec<_>>();
     let (complete, failed) = (with(reasons::COMPLETE), with(reasons::FAILED));
     let newest = last_backups(backups);
@@ -52,7 +52,7 @@ fn ended(backup: &KvsBackup) -> Option<Timestamp> {
 
 /// The number of schedules for each value of the label `state`.
 #[must_use]
-pub fn count_schedules(schedules: &[Arc<KvsBackupSchedule>], now: Timestamp) -> [(&'static str, usize); 4] {
+pub(crate) fn count_schedules(schedules: &[Arc<KvsBackupSchedule>], now: Timestamp) -> [(&'static str, usize); 4] {
     let [mut on_time, mut late, mut suspended, mut refused] = [0; 4];
     for schedule in schedules {
         match is_late(schedule, now) {

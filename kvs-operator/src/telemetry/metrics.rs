@@ -114,7 +114,7 @@ impl Metrics {
     }
 
     /// Initializes the watch error counter for `kind` to 0, so that Prometheus's `rate()` includes the first error.
-    pub fn expect_watch(&self, kind: &str) {
+    pub(crate) fn expect_watch(&self, kind: &str) {
         drop(self.watch_errors.with_label_values(&[kind]));
     }
 

@@ -64,7 +64,7 @@ impl StoreState {
 }
 
 /// Counts the stores in a cache, and remembers how long each one has been unavailable.
-pub struct StoreCollector {
+pub(crate) struct StoreCollector {
     stores: Store<KvsStore>,
     /// When a scrape first found each store unavailable, keyed by namespace, name and uid. There is at most one entry
     /// for each store.
@@ -72,11 +72,11 @@ pub struct StoreCollector {
 }
 
 /// The maximum number of unavailable stores that get their own series. The longest outages have priority.
-pub const MOST_NAMED: usize = 20;
+pub(crate) const MOST_NAMED: usize = 20;
 
 /// The result of counting the stores for one scrape.
 #[derive(Debug, PartialEq, Eq)]
-pub struct StoreCounts {
+pub(crate) struct StoreCounts {
     /// The number of stores by state.
     pub states: [(StoreState, usize); 5],
     /// The current outages, longest first. Each entry holds the duration and the store's namespace and name. At most
@@ -87,12 +87,12 @@ pub struct StoreCounts {
 impl StoreCollector {
     /// Creates a collector for this cache.
     #[must_use]
-    pub fn new(stores: Store<KvsStore>) -> Self {
+    pub(crate) fn new(stores: Store<KvsStore>) -> Self {
         Self { stores, not_ready: HashMap::new() }
     }
 
     /// Counts all stores in the cache by their last status.
-    pub fn count(&mut self, now: Timestamp) -> StoreCounts {
+    pub(crate) fn count(&mut self, now: Timestamp) -> StoreCounts {
         let stores = self.stores.state();
         let with = |state| stores.iter().filter(move |store| StoreState::of(store) == state);
         let states = StoreState::ALL.map(|state| (state, with(state).count()));
@@ -125,11 +125,6 @@ impl StoreCollector {
             let until = store.status.as_ref().and_then(|status| status.followed_until.as_ref()?.parse().ok());
             ([store.namespace().unwrap_or_default(), store.name_any()], until.map_or(0, Timestamp::as_second))
         })
-    }
-
-    /// Alias of [`Self::count`].
-    pub fn take(&mut self, now: Timestamp) -> StoreCounts {
-        self.count(now)
     }
 }
 

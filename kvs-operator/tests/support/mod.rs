@@ -11,8 +11,13 @@ use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, ValidStore, validate};
 
-/// The operator's settings in every test.
+/// The operator's settings in the tests.
 pub(crate) fn settings() -> Settings {
+    Settings { server_image: concat!("localhost/aryavarth/kvs-server:", env!("CARGO_PKG_VERSION")).into() }
+}
+
+/// The settings for golden files, which must not change with each release.
+pub(crate) fn golden_settings() -> Settings {
     Settings { server_image: "localhost/aryavarth/kvs-server:0.1.0".into() }
 }
 
@@ -36,7 +41,7 @@ pub(crate) fn valid(store: &KvsStore) -> ValidStore {
 
 /// The StatefulSet of a store.
 pub(crate) fn stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
-    let Manifest { kind, body, .. } = decisions::manifests(store, observed).pop().unwrap();
+    let Manifest { kind, body, .. } = decisions::build(store, observed).pop().unwrap();
     assert_eq!(kind, ManagedKind::StatefulSet, "the pods come last");
     serde_json::from_value(body).unwrap()
 }

@@ -41,7 +41,6 @@ pub struct Archive {
 
 impl Archive {
     /// The value of `keep`, or its default.
-    #[doc(hidden)]
     #[must_use]
     pub fn keep_duration(&self) -> Duration {
         let units = [("min", 1), ("m", 1), ("h", 60), ("d", DAY_MINUTES), ("w", 7 * DAY_MINUTES)];
@@ -66,7 +65,6 @@ impl Archive {
     }
 
     /// Warns if a stored `keep` has the unit `m` and is below one hour, because other operators read `m` as months.
-    #[doc(hidden)]
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         let count = self.keep_in("m").filter(|minutes| *minutes < 60)?;

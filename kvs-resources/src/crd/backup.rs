@@ -116,14 +116,12 @@ pub struct BackupVolume {
 
 impl BackupTarget {
     /// The directory on the volume or in the bucket; by default the name of the store.
-    #[doc(hidden)]
     pub fn directory<'a>(&'a self, store: &'a str) -> &'a str {
         let path = self.object_storage.as_ref().map_or(&self.persistent_volume_claim.path, |storage| &storage.path);
         path.as_deref().unwrap_or(store)
     }
 
     /// The mount path of the volume in a pod, or the URL of the bucket.
-    #[doc(hidden)]
     pub fn root(&self) -> String {
         self.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url)
     }
@@ -143,7 +141,6 @@ impl KvsBackupSpec {
     }
 
     /// Identifies the volume or bucket, and the directory in it.
-    #[doc(hidden)]
     pub fn location(&self) -> impl PartialEq {
         let BackupTarget { persistent_volume_claim: volume, object_storage } = &self.target;
         (&volume.claim_name, object_storage.as_ref().map(ObjectStorage::identity), self.folder())

@@ -21,7 +21,7 @@ pub struct Cache {
     pub prefixes: Vec<String>,
 
     /// Size of all data of a shard, cache or not, above which the cache is evicted; at least 32Mi. By default, a quarter
-    /// of the volume stays free. Servers of version 0.5.0 and older ignore it.
+    /// of the volume stays free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "max_data_bytes_schema")]
     pub max_data_bytes: Option<Quantity>,

@@ -92,7 +92,6 @@ pub struct SecretRef {
 
 impl ObjectStorage {
     /// The URL of the bucket.
-    #[doc(hidden)]
     pub fn url(&self) -> String {
         let scheme = match self.provider.unwrap_or_default() {
             StorageProvider::S3 => "s3",
@@ -103,7 +102,6 @@ impl ObjectStorage {
     }
 
     /// Identifies the bucket. Two services can have buckets of the same name.
-    #[doc(hidden)]
     pub fn identity(&self) -> (String, Option<&str>, Option<&str>) {
         (self.url(), self.storage_account.as_deref(), self.endpoint.as_deref())
     }

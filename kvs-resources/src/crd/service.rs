@@ -84,7 +84,6 @@ pub enum IpFamilyPolicy {
 
 impl IpFamilyPolicy {
     /// The name of this value in the spec of a Service.
-    #[doc(hidden)]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::SingleStack => "SingleStack",

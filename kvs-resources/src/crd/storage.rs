@@ -53,7 +53,6 @@ impl Default for Storage {
 
 impl Storage {
     /// Whether a volume of this size is larger than both `size` and `growUpTo`.
-    #[doc(hidden)]
     pub fn is_exceeded_by(&self, size: &str) -> bool {
         self.grow_up_to.iter().chain([&self.size]).all(|limit| Amount::parse(size).ok() > Amount::parse(limit).ok())
     }

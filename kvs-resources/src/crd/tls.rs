@@ -37,7 +37,6 @@ pub struct Tls {
 
 impl Tls {
     /// Whether all clients must use TLS. Otherwise our own clients use none, because some members may still lack it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_required(&self) -> bool {
         self.mode == TlsMode::Mutual || self.mode == TlsMode::Server && self.allow_plain != Some(true)

@@ -17,7 +17,9 @@ const KEYS_MOUNT: &str = "/etc/kvs-bucket-keys";
 /// What a pod does with a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
+    /// The pod only reads.
     Read,
+    /// The pod reads and writes.
     Write,
     /// The pod starts even if a Secret of the target is missing.
     WriteIfPossible,
@@ -139,11 +141,6 @@ pub fn mount_keys(storage: &ObjectStorage, pod: &mut PodSpec) {
     container.volume_mounts.get_or_insert_default().push(mount_read_only(KEYS_VOLUME, KEYS_MOUNT));
     let (name, value) = ("KVS_BUCKET_KEYS_DIR".to_owned(), Some(KEYS_MOUNT.to_owned()));
     container.env.get_or_insert_default().push(EnvVar { name, value, value_from: None });
-}
-
-/// Whether a pod has the volume of [`mount_keys`].
-pub fn has_keys_mounted(pod: &PodSpec) -> bool {
-    pod.volumes.iter().flatten().any(|volume| volume.name == KEYS_VOLUME)
 }
 
 fn from_secret(secret: &str, key: &str, is_optional: bool) -> EnvVar {

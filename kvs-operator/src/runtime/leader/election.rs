@@ -35,7 +35,7 @@ const AFTER_CONFLICT: Duration = Duration::from_millis(100);
 
 /// A call to the API server.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Call {
+pub(crate) enum Call {
     /// Read the Lease.
     Read,
     /// Create the Lease.
@@ -46,7 +46,7 @@ pub enum Call {
 
 /// The result of a call.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Response {
+pub(crate) enum Response {
     /// The current Lease, as it was read or written.
     Found(Box<Lease>),
     /// The Lease does not exist.
@@ -59,7 +59,7 @@ pub enum Response {
 
 /// The state of a process in an election.
 #[derive(Debug)]
-pub struct Election {
+pub(crate) struct Election {
     identity: String,
     /// The last received Lease; `None` if it did not exist or was never read.
     known: Option<Known>,
@@ -92,33 +92,33 @@ impl Known {
 impl Election {
     /// Creates a candidate that has not read the Lease yet. No other running process may have the same identity.
     #[must_use]
-    pub fn new(identity: String, now: Instant) -> Self {
+    pub(crate) fn new(identity: String, now: Instant) -> Self {
         Self { identity, known: None, is_current: false, confirmed: None, due: now }
     }
 
     /// The time of the next call.
     #[must_use]
-    pub const fn due(&self) -> Instant {
+    pub(crate) const fn due(&self) -> Instant {
         self.due
     }
 
     /// The time until which this process may act as the leader; `None` if it is not the leader. All writes of this
     /// process must finish by that time.
     #[must_use]
-    pub fn leads_until(&self) -> Option<Instant> {
+    pub(crate) fn leads_until(&self) -> Option<Instant> {
         self.confirmed.map(|sent| sent + RENEW_DEADLINE)
     }
 
     /// The holder named in the last Lease that this process received.
     #[must_use]
-    pub fn holder(&self) -> Option<&str> {
+    pub(crate) fn holder(&self) -> Option<&str> {
         holder(&self.known.as_ref()?.lease)
     }
 
     /// The API call to make at `now`. `clock` is the wall-clock time, which is written to the Lease only to inform
     /// users.
     #[must_use]
-    pub fn call(&self, now: Instant, clock: &MicroTime) -> Call {
+    pub(crate) fn call(&self, now: Instant, clock: &MicroTime) -> Call {
         match &self.known {
             _ if !self.is_current => Call::Read,
             None => Call::Create(Box::new(self.held(&Lease::default(), clock))),
@@ -130,7 +130,7 @@ impl Election {
     /// The next call needed to release the Lease. If `known` may be outdated, that call is a read. Returns `None` if
     /// this process has no Lease to release.
     #[must_use]
-    pub fn release(&self, clock: &MicroTime) -> Option<Call> {
+    pub(crate) fn release(&self, clock: &MicroTime) -> Option<Call> {
         let lease = &self.known.as_ref()?.lease;
         if !self.is_current {
             return Some(Call::Read);
@@ -149,7 +149,7 @@ impl Election {
 
     /// Updates the state with the result of a call. `sent` is the time of the request, and `received` the time of the
     /// response.
-    pub fn answered(&mut self, call: &Call, sent: Instant, received: Instant, response: Response) {
+    pub(crate) fn answered(&mut self, call: &Call, sent: Instant, received: Instant, response: Response) {
         match response {
             Response::Found(lease) => {
                 let is_ours = holder(&lease) == Some(self.identity.as_str());

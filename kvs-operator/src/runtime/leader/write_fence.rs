@@ -16,7 +16,7 @@ use tower::{BoxError, Layer, Service};
 
 /// The time until which this process may write.
 #[derive(Debug, Default)]
-pub struct WriteDeadline {
+pub(crate) struct WriteDeadline {
     /// Locked only to read or set the value, never across an await.
     until: RwLock<Option<Instant>>,
 }
@@ -24,18 +24,18 @@ pub struct WriteDeadline {
 /// The error for a write that the fence blocked or cancelled.
 #[derive(Debug, thiserror::Error)]
 #[error("the write was blocked or cancelled, because this process is not the leader")]
-pub struct NotLeading;
+pub(crate) struct NotLeading;
 
 impl WriteDeadline {
     /// Permits writes until `until`. `None` forbids all writes.
-    pub fn set(&self, until: Option<Instant>) {
+    pub(crate) fn set(&self, until: Option<Instant>) {
         // The lock guards a single value, so it is consistent after a panic in another thread.
         *self.until.write().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
     /// Whether a write may be sent at present.
     #[must_use]
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.valid_until().is_some()
     }
 
@@ -58,7 +58,7 @@ impl WriteDeadline {
 
 /// The layer that adds the write fence to a client.
 #[derive(Debug, Clone)]
-pub struct WriteFenceLayer(pub Arc<WriteDeadline>);
+pub(crate) struct WriteFenceLayer(pub Arc<WriteDeadline>);
 
 impl<S> Layer<S> for WriteFenceLayer {
     type Service = WriteFence<S>;
@@ -70,7 +70,7 @@ impl<S> Layer<S> for WriteFenceLayer {
 
 /// An HTTP client that sends writes only before the [`WriteDeadline`].
 #[derive(Debug, Clone)]
-pub struct WriteFence<S> {
+pub(crate) struct WriteFence<S> {
     inner: S,
     write_deadline: Arc<WriteDeadline>,
 }

@@ -24,7 +24,7 @@ pub struct Outcome {
 impl Outcome {
     /// Whether objects of a deleted store with the same name still exist.
     #[must_use]
-    pub fn waits_for_former_store(&self) -> bool {
+    pub(crate) fn waits_for_former_store(&self) -> bool {
         self.conflicts.iter().any(|conflict| conflict.owner == Owner::FormerStore)
     }
 

@@ -1,10 +1,10 @@
 //! Builds and applies the Deployment of the archiver, and reads its pods.
 //!
 //! Invariant: an upgrade of the operator does not restart an archiver that works. The archiver has the image of the
-//! servers, and keeps the pod template of an older operator until the spec changes it.
+//! servers. Beside servers that are older than `OLDEST_RELEASE`, it keeps its live template until the spec changes it.
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy};
-use k8s_openapi::api::core::v1::{Pod, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -19,11 +19,11 @@ use crate::names::{self, ARCHIVER};
 use crate::pod_layout::{ARCHIVER_CONTAINER, CA_KEY, CERTIFICATE_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::{Cluster, Mode, Objects};
-use crate::store::build::{config_hash, server_image};
+use crate::store::build::{config_hash, is_change_refused, server_image};
 use crate::store::client_pod::{CLIENT_BINARY, ClientPod};
 use crate::store::observe::Observed;
-use crate::store::target;
 use crate::store::validate::ValidStore;
+use crate::store::{old_release, target};
 
 /// The archiver of one store.
 pub(super) struct Archiver<'a> {
@@ -32,8 +32,6 @@ pub(super) struct Archiver<'a> {
     pub(super) observed: &'a Observed,
     /// Whether any shard has a pod.
     pub(super) has_pods: bool,
-    /// Whether the archiver reports a problem.
-    pub(super) has_failed: bool,
 }
 
 impl Archiver<'_> {
@@ -60,11 +58,10 @@ impl Archiver<'_> {
         }
         // The archiver starts when the group exists, and stops after the members, so that it gets their last writes.
         let runs = store.is_founded && (store.is_running() || self.has_pods);
-        let basic = build(store, archive, self.observed, runs);
-        let mut wanted = failover::add_to(basic.clone(), &archive.target);
+        let mut wanted = failover::add_to(build(store, archive, self.observed, runs), &archive.target);
         if let Some(live) = live {
-            if let Some(former) = self.former(archive, &live, basic).await? {
-                wanted = former;
+            if self.keeps_template(&wanted, &live) {
+                keep_template(&mut wanted, &live);
             }
             if content(self.objects().apply(&name, &wanted, Mode::DryRun).await?) == content(live) {
                 return Ok(None);
@@ -74,31 +71,11 @@ impl Archiver<'_> {
         Ok(None)
     }
 
-    /// Returns the Deployment of an older operator, if `live` works as that one and the spec has not changed the
-    /// archiver since. `basic` is the Deployment of 0.7.0.
-    async fn former(
-        &self,
-        archive: &Archive,
-        live: &Deployment,
-        basic: Deployment,
-    ) -> Result<Option<Deployment>, Error> {
-        let is_same_spec = template_hash(live).is_none() || template_hash(live) == template_hash(&basic);
-        let is_available = live.status.as_ref().is_some_and(|status| status.available_replicas > Some(0));
-        let is_current = pod_of(live).is_some_and(|pod| pod.containers.iter().all(|it| it.readiness_probe.is_some()));
-        if is_current || !is_same_spec || !is_available {
-            return Ok(None);
-        }
-        let has_key_files = pod_of(live).is_some_and(bucket::has_keys_mounted);
-        let mut oldest = basic.clone();
-        oldest.spec.get_or_insert_default().template =
-            template(&self.store.without_inherited_settings(), archive, self.observed, has_key_files);
-        // The settings that 0.7.0 has added may end a failure.
-        for former in [basic].into_iter().chain((!self.has_failed).then_some(oldest)) {
-            if self.objects().apply(&live.name_any(), &former, Mode::DryRun).await?.spec == live.spec {
-                return Ok(Some(former));
-            }
-        }
-        Ok(None)
+    /// Whether the servers are old, and the spec does not change the archiver or is not applied to the servers.
+    fn keeps_template(&self, wanted: &Deployment, live: &Deployment) -> bool {
+        let is_same_spec = template_hash(live).is_none_or(|hash| Some(hash) == template_hash(wanted));
+        let is_unchanged = is_same_spec && old_release::of_servers(self.observed).is_some();
+        is_unchanged || is_change_refused(self.store, self.observed)
     }
 
     /// Reads the Deployment, and then its pods.
@@ -127,13 +104,20 @@ fn template_hash(deployment: &Deployment) -> Option<&String> {
     deployment.annotations().get(names::TEMPLATE_HASH)
 }
 
-fn pod_of(deployment: &Deployment) -> Option<&PodSpec> {
-    deployment.spec.as_ref()?.template.spec.as_ref()
+/// Gives `wanted` the pods of `live`. Only their number changes.
+fn keep_template(wanted: &mut Deployment, live: &Deployment) {
+    if let Some(hash) = template_hash(live) {
+        wanted.annotations_mut().insert(names::TEMPLATE_HASH.to_owned(), hash.clone());
+    }
+    if let (Some(wanted), Some(live)) = (&mut wanted.spec, &live.spec) {
+        wanted.template = live.template.clone();
+        wanted.strategy = live.strategy.clone();
+    }
 }
 
 /// The Deployment without the settings of [`failover`], which its hash must not cover.
 fn build(store: &ValidStore, archive: &Archive, observed: &Observed, runs: bool) -> Deployment {
-    let template = template(store, archive, observed, true);
+    let template = template(store, archive, observed);
     let own = (ARCHIVER.to_owned(), store.name.clone());
     let mut metadata = store.metadata(names::archiver(&store.name));
     let labels = metadata.labels.get_or_insert_default();
@@ -152,8 +136,8 @@ fn build(store: &ValidStore, archive: &Archive, observed: &Observed, runs: bool)
     Deployment { metadata, spec: Some(spec), status: None }
 }
 
-/// With `has_key_files`, the archiver also gets the keys of its bucket as files, which Kubernetes keeps current.
-fn template(store: &ValidStore, archive: &Archive, observed: &Observed, has_key_files: bool) -> PodTemplateSpec {
+/// The archiver also gets the keys of its bucket as files, which Kubernetes keeps current.
+fn template(store: &ValidStore, archive: &Archive, observed: &Observed) -> PodTemplateSpec {
     let target = &archive.target;
     let store = &store.with_image(observed.stateful_set.as_ref().and_then(server_image).unwrap_or(&store.image));
     let lacks_ca = matches!(&observed.secrets.certificate, Some(Ok(certificate)) if !certificate.has_authorities);
@@ -167,9 +151,7 @@ fn template(store: &ValidStore, archive: &Archive, observed: &Observed, has_key_
     let mut template = client.pod(ARCHIVER_CONTAINER, command, Size::Burstable).with_labels([own].into()).build();
     let pod = template.spec.get_or_insert_default();
     pod.restart_policy = Some("Always".to_owned());
-    if let Some(storage) = &target.object_storage
-        && has_key_files
-    {
+    if let Some(storage) = &target.object_storage {
         bucket::mount_keys(storage, pod);
     }
     template
@@ -184,7 +166,7 @@ mod tests {
     fn the_archiver_writes_the_directory_of_its_store() {
         let store = archived();
         let deployment = build(&store, store.spec.archive.as_ref().unwrap(), &Observed::default(), true);
-        let command = pod_of(&deployment).unwrap().containers[0].command.clone().unwrap();
+        let command = deployment.spec.unwrap().template.spec.unwrap().containers[0].command.clone().unwrap();
         assert_eq!((store.group, command[1..4].join(" ")), (Some(1), "archive s3://shop/orders --keep=36h".to_owned()));
     }
 }

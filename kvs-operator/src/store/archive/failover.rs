@@ -29,7 +29,7 @@ pub(super) fn add_to(mut deployment: Deployment, target: &BackupTarget) -> Deplo
     deployment
 }
 
-/// Works with every released image. The condition `Archiving` reports the bucket and the members.
+/// Only shows that the node runs the container. The condition `Archiving` reports the bucket and the members.
 fn probe() -> Probe {
     let command = Some(vec![CLIENT_BINARY.to_owned(), "--version".to_owned()]);
     Probe {

@@ -1,7 +1,7 @@
 //! Defines `ArchiverPods`, which tells whether a report is from the archiver of the present spec, and why that archiver
 //! does not run. A report names its pod, so it needs no setting in the pod's template. This module is pure.
 //!
-//! Invariant: a report without the name of a pod, as from an image of 0.8.0, counts as one of the present spec.
+//! Invariant: a report that names no pod counts as one of the present spec.
 
 use std::time::Duration;
 

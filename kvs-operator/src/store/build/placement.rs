@@ -18,63 +18,52 @@ const PREFERENCES: [(&str, i32); 2] = [("kubernetes.io/hostname", 100), (names::
 /// The weight of a node without other shards. It is lower, because a shared node costs them only throughput.
 const SHARDS_PREFERENCE: (&str, i32) = ("kubernetes.io/hostname", 20);
 
-/// The version of the scheduling rules in a pod template.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Placement {
-    /// Only an even spread over the eligible nodes. Pods that have these rules keep them until their next restart.
-    EvenSpread,
-    /// The rules for new pod templates.
-    Current,
+/// The user's constraints, and the constraint for `spec.scheduling.spread`. Kubernetes rejects two constraints with
+/// the same `topologyKey` and `whenUnsatisfiable`, so a user's constraint with the same two values replaces ours.
+pub(super) fn constraints(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
+    let scheduling = &store.spec.scheduling;
+    let is_required = scheduling.spread == Spread::Required;
+    let ours = is_spread(store).then(|| TopologySpreadConstraint {
+        max_skew: 1,
+        topology_key: scheduling.topology_key.clone(),
+        when_unsatisfiable: if is_required { "DoNotSchedule" } else { "ScheduleAnyway" }.to_owned(),
+        label_selector: Some(names::pod_selector(&store.name)),
+        // With fewer domains than `minDomains`, the scheduler counts the emptiest domain as empty. With more, one
+        // domain is always empty. Either way, a skew of 1 allows only one member in each domain.
+        min_domains: is_required.then_some(i32::from(names::MOST_MEMBERS)),
+        ..TopologySpreadConstraint::default()
+    });
+    let given = scheduling.topology_spread_constraints.clone().unwrap_or_default();
+    let is_replaced = |ours: &TopologySpreadConstraint| {
+        given.iter().any(|given| {
+            (&given.topology_key, &given.when_unsatisfiable) == (&ours.topology_key, &ours.when_unsatisfiable)
+        })
+    };
+    let all: Vec<_> = ours.filter(|ours| !is_replaced(ours)).into_iter().chain(given.iter().cloned()).collect();
+    (!all.is_empty()).then_some(all)
 }
 
-impl Placement {
-    /// The user's constraints, and the constraint for `spec.scheduling.spread`. Kubernetes rejects two constraints with
-    /// the same `topologyKey` and `whenUnsatisfiable`, so a user's constraint with the same two values replaces ours.
-    pub(super) fn constraints(self, store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
-        let scheduling = &store.spec.scheduling;
-        let is_required = scheduling.spread == Spread::Required;
-        let ours = is_spread(store).then(|| TopologySpreadConstraint {
-            max_skew: 1,
-            topology_key: scheduling.topology_key.clone(),
-            when_unsatisfiable: if is_required { "DoNotSchedule" } else { "ScheduleAnyway" }.to_owned(),
-            label_selector: Some(names::pod_selector(&store.name)),
-            // With fewer domains than `minDomains`, the scheduler counts the emptiest domain as empty. With more, one
-            // domain is always empty. Either way, a skew of 1 allows only one member in each domain.
-            min_domains: (is_required && self == Self::Current).then_some(i32::from(names::MOST_MEMBERS)),
-            ..TopologySpreadConstraint::default()
-        });
-        let given = scheduling.topology_spread_constraints.clone().unwrap_or_default();
-        let is_replaced = |ours: &TopologySpreadConstraint| {
-            given.iter().any(|given| {
-                (&given.topology_key, &given.when_unsatisfiable) == (&ours.topology_key, &ours.when_unsatisfiable)
-            })
-        };
-        let all: Vec<_> = ours.filter(|ours| !is_replaced(ours)).into_iter().chain(given.iter().cloned()).collect();
-        (!all.is_empty()).then_some(all)
+/// The user's affinity, and a preference for other nodes and zones. A second spread constraint can't express that
+/// preference: the scheduler gives no score to a node that lacks the label of any constraint, so the members of a
+/// cluster without zones would not be spread at all.
+pub(super) fn affinity(store: &ValidStore) -> Option<Affinity> {
+    if !is_spread(store) {
+        return store.affinity.clone();
     }
-
-    /// The user's affinity, and a preference for other nodes and zones. A second spread constraint can't express that
-    /// preference: the scheduler gives no score to a node that lacks the label of any constraint, so the members of a
-    /// cluster without zones would not be spread at all.
-    pub(super) fn affinity(self, store: &ValidStore) -> Option<Affinity> {
-        if self == Self::EvenSpread || !is_spread(store) {
-            return store.affinity.clone();
-        }
-        let mut affinity = store.affinity.clone().unwrap_or_default();
-        let avoided = affinity.pod_anti_affinity.get_or_insert_default();
-        let terms = avoided.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
-        let of_members = PREFERENCES.map(|preference| (preference, names::pod_selector(&store.name)));
-        let of_shards = shards::pod_selector(store).map(|selector| (SHARDS_PREFERENCE, selector));
-        terms.extend(of_members.into_iter().chain(of_shards).map(|((label, weight), pods)| WeightedPodAffinityTerm {
-            weight,
-            pod_affinity_term: PodAffinityTerm {
-                topology_key: label.to_owned(),
-                label_selector: Some(pods),
-                ..PodAffinityTerm::default()
-            },
-        }));
-        Some(affinity)
-    }
+    let mut affinity = store.affinity.clone().unwrap_or_default();
+    let avoided = affinity.pod_anti_affinity.get_or_insert_default();
+    let terms = avoided.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
+    let of_members = PREFERENCES.map(|preference| (preference, names::pod_selector(&store.name)));
+    let of_shards = shards::pod_selector(store).map(|selector| (SHARDS_PREFERENCE, selector));
+    terms.extend(of_members.into_iter().chain(of_shards).map(|((label, weight), pods)| WeightedPodAffinityTerm {
+        weight,
+        pod_affinity_term: PodAffinityTerm {
+            topology_key: label.to_owned(),
+            label_selector: Some(pods),
+            ..PodAffinityTerm::default()
+        },
+    }));
+    Some(affinity)
 }
 
 fn is_spread(store: &ValidStore) -> bool {

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use super::placement::Placement;
+use super::placement;
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME,
@@ -39,12 +39,7 @@ const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
 const CONFIG_FILE_MODE: i32 = 0o644;
 
-pub(super) fn build(
-    store: &ValidStore,
-    config_hash: &str,
-    observed: &Observed,
-    placement: Placement,
-) -> PodTemplateSpec {
+pub(super) fn build(store: &ValidStore, config_hash: &str, observed: &Observed) -> PodTemplateSpec {
     let hash = (names::CONFIG_HASH.to_owned(), config_hash.to_owned());
     let scheduling = &store.spec.scheduling;
     let mut template = PodTemplateSpec {
@@ -57,9 +52,9 @@ pub(super) fn build(
             service_account_name: Some(names::service_account(&store.name)),
             containers: vec![container(store)],
             volumes: Some(volumes(store, &observed.members_secret(store))),
-            affinity: placement.affinity(store),
+            affinity: placement::affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
-            topology_spread_constraints: placement.constraints(store),
+            topology_spread_constraints: placement::constraints(store),
             termination_grace_period_seconds: Some(TERMINATION_GRACE_SECONDS),
             restart_policy: Some("Always".to_owned()),
             dns_policy: Some("ClusterFirst".to_owned()),
@@ -110,7 +105,6 @@ fn command(store: &ValidStore) -> Vec<String> {
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
-        // An older server must reject this setting. Otherwise it would connect to the members in the first namespace.
         if members::has_moved(store) {
             command.extend(["--replication-domain".to_owned(), names::peers_service(&store.name)]);
         }
@@ -137,16 +131,14 @@ fn founded(store: &ValidStore) -> EnvVar {
     EnvVar { name: "KVS_REPLICATION_FOUNDED".to_owned(), value: None, value_from }
 }
 
-/// The environment variable with the round trip between members. It is not a flag or a part of the configuration file,
-/// because an older server rejects those if it does not support them, but ignores a variable.
+/// The environment variable with the round trip between members.
 fn round_trip(store: &ValidStore) -> Option<EnvVar> {
     let milliseconds = store.spec.replication.as_ref()?.round_trip_milliseconds?;
     let name = "KVS_REPLICATION_ROUND_TRIP_MS".to_owned();
     Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
 }
 
-/// The limits of a Redis request, the cache and the queues. They are environment variables for the same reason as the
-/// [`round_trip`].
+/// The environment variables with the limits of a Redis request, the cache and the queues.
 fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     // A server refuses the size of a cache that names no key.
     let cache = store.spec.cache.clone().filter(|it| it.databases.len() + it.prefixes.len() > 0).unwrap_or_default();

@@ -7,7 +7,7 @@ use super::*;
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::fallback::revisions;
 use crate::store::fixture::{World, condition, pod};
-use crate::store::restarts::pod_to_replace;
+use crate::store::restarts::next_restart;
 
 /// The pod `orders-1` has the new template, and has been ready since second 0. `orders-0` is the leader.
 fn rollout() -> World {
@@ -58,12 +58,16 @@ fn falls_back(world: &mut World) {
 }
 
 fn next_at(world: &mut World, second: i64) -> Option<String> {
-    world.evidence.now = time(second);
-    pod_to_replace(world.facts()).map(ResourceExt::name_any)
+    world.observed.evidence.now = time(second);
+    next_restart(&world.valid, &world.observed).map(ResourceExt::name_any)
 }
 
 fn fallback_at(world: &World, second: i64) -> Option<&str> {
-    let (_, _, working) = revisions(&world.observed, Probation::new(&world.valid, time(second)))?;
+    let (_, working) = revisions(
+        world.observed.stateful_set.as_ref()?,
+        &world.observed.pods,
+        Probation::new(&world.valid, time(second)),
+    )?;
     Some(working)
 }
 
@@ -209,8 +213,8 @@ fn the_young_pods_of_a_new_store_wait_for_the_first_replacement() {
 fn a_wait_is_progressing_and_never_stalled() {
     let mut world = rollout();
     world.valid.spec.update.min_ready_seconds = Some(600);
-    world.evidence.unchanged_for = PROGRESS_DEADLINE;
-    world.evidence.now = time(500);
+    world.observed.evidence.unchanged_for = PROGRESS_DEADLINE;
+    world.observed.evidence.now = time(500);
     let expected = "True RollingUpdate: 1/3 members run the new pod template; the rollout continues when orders-1 has \
                     been ready for 600 s";
     assert_eq!(condition(&world, "Progressing"), expected);
@@ -227,7 +231,7 @@ fn a_wait_is_progressing_and_never_stalled() {
 #[test]
 fn a_failed_pod_is_named_in_each_phase_of_its_restart() {
     let mut world = rollout();
-    world.evidence.now = time(51);
+    world.observed.evidence.now = time(51);
     sidecar_restarts(&mut world, 1, 2, 50);
     let running = condition(&world, "Degraded");
     let parts = ["True CrashLoop: orders-1", "container agent of orders-1 ended with exit code 5 (Error)", "revert"];
@@ -264,8 +268,8 @@ fn the_last_pod_delays_further_shards_but_not_the_condition_ready() {
     let mut world = World::new(&["new"], Some(0));
     becomes_ready(&mut world, 0, 0);
     for (second, is_held) in [(29, true), (30, false)] {
-        world.evidence.now = time(second);
-        assert_eq!(world.evidence.hold(&world.valid, &world.observed).is_some(), is_held);
+        world.observed.evidence.now = time(second);
+        assert_eq!(Hold::find(&world.valid, &world.observed).is_some(), is_held);
         assert!(condition(&world, "Ready").starts_with("True"));
     }
 }

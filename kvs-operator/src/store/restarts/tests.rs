@@ -7,7 +7,7 @@ use crate::store::fixture::{World, pod};
 use crate::store::members_secret;
 
 fn next(world: &World) -> Option<String> {
-    pod_to_replace(world.facts()).map(ResourceExt::name_any)
+    next_restart(&world.valid, &world.observed).map(ResourceExt::name_any)
 }
 
 #[test]
@@ -16,11 +16,11 @@ fn a_group_without_a_leader_is_repaired_only_after_all_members_confirm_the_outag
     assert_eq!(next(&down()).as_deref(), Some("orders-1"));
 
     let mut electing = down();
-    electing.evidence.unchanged_for = Duration::from_secs(3);
+    electing.observed.evidence.unchanged_for = Duration::from_secs(3);
     assert_eq!(next(&electing), None);
 
     let mut silent = down();
-    silent.evidence.views.remove("orders-2");
+    silent.observed.evidence.views.remove("orders-2");
     assert_eq!(next(&silent), None, "the silent member may be the leader");
 
     let mut following = down();
@@ -28,7 +28,7 @@ fn a_group_without_a_leader_is_repaired_only_after_all_members_confirm_the_outag
     assert_eq!(next(&following), None);
 
     let mut last_ready = down();
-    last_ready.evidence.unchanged_for = Duration::ZERO;
+    last_ready.observed.evidence.unchanged_for = Duration::ZERO;
     last_ready.observed.pods[2] = pod(2, "old", true);
     assert_eq!(next(&last_ready), None, "a single ready member of a group is not a store that grows");
 }
@@ -72,7 +72,7 @@ fn a_revert_replaces_a_pod_that_never_started_or_never_joined() {
     let mut isolated = reverted();
     isolated.observed.pods[1] = pod(1, "bad", false);
     assert_eq!(next(&isolated).as_deref(), Some("orders-1"));
-    isolated.evidence.views.remove("orders-2");
+    isolated.observed.evidence.views.remove("orders-2");
     assert_eq!(next(&isolated), None, "the leader may need the vote of the unready member");
 }
 
@@ -90,7 +90,7 @@ fn a_pod_on_a_silent_node_is_not_deleted_and_delays_only_running_members() {
 fn no_pod_is_replaced_while_its_successor_could_not_mount_the_secret() {
     let mut world = World::new(&["old"; 3], Some(0));
     assert!(next(&world).is_some());
-    world.evidence.missing_secret = Some(members_secret::missing(&world.valid, "orders-peers-1"));
+    world.observed.evidence.missing_secret = Some(members_secret::missing(&world.valid, "orders-peers-1"));
     assert_eq!(next(&world), None);
 }
 
@@ -102,7 +102,7 @@ fn pods_that_wait_for_their_group_do_not_block_a_rollout() {
     assert!(next(&founding).is_some());
 
     let mut restored = World::new(&["old", "new", "new"], None);
-    restored.evidence.views.remove("orders-0");
+    restored.observed.evidence.views.remove("orders-0");
     assert_eq!(next(&restored), None);
     let env = serde_json::json!([{"name": kvs_protocol::config::AWAIT_MEMBERS_VARIABLE, "value": "true"}]);
     restored.observed.pods[0].spec.as_mut().unwrap().containers[0].env = serde_json::from_value(env).unwrap();

@@ -1,8 +1,8 @@
 //! Builds what the member of a shard needs beyond an ordinary member: its configuration file, the Secret of the shards,
 //! and the label by which the shards find each other. This module is pure.
 //!
-//! Invariant: the settings of shards are in a file of their own, which only pods with the new template read. An older
-//! server would reject them, and so would a server that is not yet a member of a group.
+//! Invariant: the settings of shards are in a file of their own, which only pods with the new template read. A server
+//! that is not yet a member of a group would reject them.
 
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;

@@ -19,7 +19,7 @@ use kvs_resources::reasons;
 use crate::diagnosis::{has_started, is_ready, release_advice};
 use crate::names;
 use crate::problem::Problem;
-use crate::store::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE, RESTORE_DEADLINE};
+use crate::store::evidence::{CAUSE_DEADLINE, PROGRESS_DEADLINE, RESTORE_DEADLINE};
 use crate::store::group::pod_at;
 use crate::store::members_secret::restart_all;
 use crate::store::observe::Observed;
@@ -31,16 +31,15 @@ use crate::store::validate::ValidStore;
 pub(super) struct Stall<'a> {
     pub(super) store: &'a ValidStore,
     pub(super) observed: &'a Observed,
-    pub(super) evidence: &'a Evidence,
 }
 
 impl Stall<'_> {
     /// Detects a group that can never elect a leader again, because too many of its voters have lost their data.
     pub(super) fn lost_majority(self) -> Option<Problem> {
-        if !self.evidence.is_leaderless() {
+        if !self.observed.evidence.is_leaderless() {
             return None;
         }
-        let views = Views(&self.evidence.views);
+        let views = Views(&self.observed.evidence.views);
         let lost = views.lost_majority()?;
         let (survivor, _) = views.newest()?;
         let message = format!(
@@ -55,7 +54,7 @@ impl Stall<'_> {
     /// Finds the problem of a store that has missed a deadline. `pending` describes the work that is not done yet, and
     /// is `None` if the store needs no progress.
     pub(super) fn find(self, pending: Option<&str>, now: Timestamp) -> Option<Problem> {
-        let waited = self.evidence.unchanged_for;
+        let waited = self.observed.evidence.unchanged_for;
         if waited < CAUSE_DEADLINE {
             return None;
         }
@@ -80,7 +79,7 @@ impl Stall<'_> {
 
     fn refused_pod(self) -> Option<Problem> {
         let name = &self.store.name;
-        let warning = self.evidence.warnings.get(name)?;
+        let warning = self.observed.evidence.warnings.get(name)?;
         let message = format!("Kubernetes can't create a pod: {warning}; see kubectl describe statefulset {name}");
         Some(Problem::degrades(reasons::POD_REFUSED, message))
     }
@@ -89,7 +88,7 @@ impl Stall<'_> {
         // The pod's own status explains why it has no node.
         pod.spec.as_ref()?.node_name.as_ref()?;
         let name = pod.name_any();
-        let warning = self.evidence.warnings.get(&name)?;
+        let warning = self.observed.evidence.warnings.get(&name)?;
         let message = format!("{name}: the node can't start the pod: {warning}; see kubectl describe pod {name}");
         Some(Problem::degrades(reasons::CONTAINER_NOT_STARTED, message))
     }
@@ -97,7 +96,8 @@ impl Stall<'_> {
     /// The problem that the members report. It is expected that they can't reach a server that is still starting, or
     /// that runs alone until its store has grown.
     fn of_group(self) -> Option<Problem> {
-        let Self { store, observed, evidence } = self;
+        let Self { store, observed } = self;
+        let evidence = &observed.evidence;
         let have_started = observed.pods.len() >= usize::from(store.members) && observed.pods.iter().all(has_started);
         let runs_alone = observed.reports.is_serving && !evidence.has_leader();
         if !have_started || !evidence.opening.is_empty() || runs_alone {
@@ -126,16 +126,9 @@ impl Stall<'_> {
             };
             return Some(self.with_members(reasons::MEMBER_UNREACHABLE, summary.to_owned(), &advice));
         }
-        if evidence.is_leaderless() {
-            return Some(self.with_members(reasons::NO_LEADER, "the group has no leader".to_owned(), &logs));
-        }
-        // Older servers don't report which members they can't reach.
-        let leader = observed.reports.group.as_ref()?;
-        let mut voters = leader.voters().filter_map(|pod| evidence.views.get(pod));
-        let is_cut_off = voters.any(|view| view.has_group() && !view.has_leader());
-        is_cut_off.then(|| {
-            self.with_members(reasons::MEMBER_UNREACHABLE, "the leader can't reach a member".to_owned(), &logs)
-        })
+        evidence
+            .is_leaderless()
+            .then(|| self.with_members(reasons::NO_LEADER, "the group has no leader".to_owned(), &logs))
     }
 
     /// A problem whose message has the summary, the state of each member that is not well, and the advice.
@@ -150,7 +143,8 @@ impl Stall<'_> {
     }
 
     fn facts_of(self, name: &str) -> Vec<String> {
-        let Self { store, observed, evidence } = self;
+        let Self { store, observed } = self;
+        let evidence = &observed.evidence;
         let Some(pod) = observed.pods.iter().find(|pod| pod.name_any() == name) else {
             return vec!["no pod".to_owned()];
         };

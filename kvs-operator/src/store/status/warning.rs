@@ -13,6 +13,7 @@ use crate::store::apply::NameConflict;
 use crate::store::growth::is_too_large;
 use crate::store::hand_over::standby_name;
 use crate::store::observe::Observed;
+use crate::store::old_release;
 use crate::store::restore::BootstrapSource;
 use crate::store::validate::ValidStore;
 
@@ -27,6 +28,9 @@ impl Warnings {
         is_crd_outdated: bool,
     ) -> Self {
         let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
+        if let Some(release) = old_release::of_group(store, observed) {
+            warnings.push((reasons::IMAGE_TOO_OLD, old_release::advice(store, &release)));
+        }
         warnings.extend(other_volumes(store, &observed.claims));
         warnings.extend(shared_majority(store, &observed.pods));
         warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));

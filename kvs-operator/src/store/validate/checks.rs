@@ -13,7 +13,6 @@ use kvs_protocol::names::{EngineName, SyncMode};
 use kvs_protocol::shards::MAX_SHARDS;
 use serde_json::Value;
 
-use super::image::predates_shards;
 use super::sizes;
 use super::{ServerTls, ValidStore};
 use crate::crd::{
@@ -88,9 +87,6 @@ impl Checks {
         }
         if store.spec.engine != EngineName::Kvs || config.sync.is_some_and(|sync| sync != SyncMode::Always) {
             self.add("spec.shards", "needs the engine kvs and engineConfig.syncPolicy.mode always");
-        }
-        if store.spec.image.as_deref().is_some_and(predates_shards) {
-            self.add("spec.image", "has no shards; use version 0.4.0 or later, or remove spec.shards");
         }
     }
 

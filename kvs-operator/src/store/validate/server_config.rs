@@ -16,8 +16,7 @@ use crate::quantity::Amount;
 /// Builds the configuration. `store` is `namespace/name`.
 ///
 /// `allow_unauthenticated` stays unset, because it defaults to true when `store` is set. Setting the field would
-/// restart all existing pods, and older server images would reject the field. For the same reasons, the
-/// addresses are `0.0.0.0`: when `store` is set, the server then listens on IPv6 too, if its node has IPv6.
+/// restart all existing pods. For the same reason, the addresses are `0.0.0.0`: when `store` is set, the server then listens on IPv6 too, if its node has IPv6.
 pub(super) fn build(store: String, spec: &KvsStoreSpec, has_token: bool, tls: Option<&ServerTls>) -> ServerConfig {
     let EngineConfig { compaction_threshold, cache_capacity, sync_policy } =
         spec.engine_config.clone().unwrap_or_default();
@@ -41,7 +40,7 @@ pub(super) fn build(store: String, spec: &KvsStoreSpec, has_token: bool, tls: Op
             key: tls_file(PRIVATE_KEY_KEY),
             client_ca: if tls.is_mutual { tls_file(CA_KEY) } else { None },
             client_certificates: None,
-            // Older servers refuse the setting, so it is never written as false.
+            // Writing the default would change the hash of the configuration, and restart the pods.
             allow_plain: spec.tls.as_ref().is_some_and(|tls| !tls.is_required()).then_some(true),
         }),
         store: Some(store),

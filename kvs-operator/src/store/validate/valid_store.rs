@@ -34,6 +34,8 @@ pub struct ValidStore {
     pub group: Option<u8>,
     /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,
+    /// Whether the status says that the store is ready with this spec, so that all of the spec is applied.
+    pub was_ready: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may run an older image.
     pub image: String,
     /// The image pull policy.
@@ -66,20 +68,9 @@ pub struct ServerTls {
 impl ValidStore {
     /// Returns a copy of the store that uses `image` as its server image.
     #[must_use]
-    pub fn with_image(&self, image: &str) -> Self {
+    pub(crate) fn with_image(&self, image: &str) -> Self {
         let image_pull_policy = pull_policy(&self.spec, image);
         Self { image: image.to_owned(), image_pull_policy, ..self.clone() }
-    }
-
-    /// Returns a copy for the pod templates of operators up to 0.6.0, which gave these settings only to the servers.
-    pub(crate) fn without_inherited_settings(&self) -> Self {
-        let mut store = self.clone();
-        store.spec.scheduling.affinity = None;
-        store.spec.scheduling.priority_class_name = None;
-        if let Some(template) = &mut store.spec.pod_template {
-            template.spec = None;
-        }
-        store
     }
 
     /// Whether all clients must use TLS.
@@ -130,13 +121,13 @@ impl ValidStore {
 
     /// The pod spec fields that member pods and backup pods have in common.
     #[must_use]
-    pub fn base_pod(&self) -> PodSpec {
+    pub(crate) fn base_pod(&self) -> PodSpec {
         base::pod(&self.spec)
     }
 
     /// A container that runs `command` in the server's image, with the resources of the spec.
     #[must_use]
-    pub fn base_container(&self, name: &str, command: Vec<String>) -> Container {
+    pub(crate) fn base_container(&self, name: &str, command: Vec<String>) -> Container {
         let image_pull_policy = Some(self.image_pull_policy.as_str().to_owned());
         Container { image_pull_policy, ..base::container(&self.spec, name, &self.image, command) }
     }
@@ -144,7 +135,7 @@ impl ValidStore {
     /// The volumes for the store's token Secret and TLS Secret. The entries `tls_keys` of the TLS Secret are always
     /// mounted. The entries `mutual_keys` are mounted only with mutual TLS.
     #[must_use]
-    pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
+    pub(crate) fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
         let token = self.token_secret.as_ref();
         let token = token.map(|token| self.secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]));
         let tls = self.tls.as_ref().map(|tls| {
@@ -156,7 +147,7 @@ impl ValidStore {
 
     /// The mounts of [`Self::secret_volumes`].
     #[must_use]
-    pub fn secret_mounts(&self) -> Vec<VolumeMount> {
+    pub(crate) fn secret_mounts(&self) -> Vec<VolumeMount> {
         let token = self.token_secret.as_ref().map(|_| mount_read_only(AUTH_VOLUME, AUTH_MOUNT));
         token.into_iter().chain(self.tls.as_ref().map(|_| mount_read_only(TLS_VOLUME, TLS_MOUNT))).collect()
     }
@@ -184,19 +175,19 @@ impl ValidStore {
 
     /// The port of the Service for clients.
     #[must_use]
-    pub fn service_port(&self) -> u16 {
+    pub(crate) fn service_port(&self) -> u16 {
         self.spec.service.port.and_then(|port| u16::try_from(port).ok()).unwrap_or(CLIENT_PORT)
     }
 
     /// Whether the members should run. False for a hibernated store, which keeps all its objects except the pods.
     #[must_use]
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.spec.desired_state == DesiredState::Running
     }
 
     /// Whether the store is paused. For a paused store, the operator updates only the status.
     #[must_use]
-    pub fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.spec.reconcile_policy == ReconcilePolicy::Paused
     }
 }

@@ -21,7 +21,7 @@ use kvs_e2e::proxy::Verdict;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::condition;
 use kvs_e2e::{Failure, NotYet, until};
-use kvs_operator::resource::{KvsStore, KvsStoreSpec};
+use kvs_operator::crd::{KvsStore, KvsStoreSpec};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -26,13 +26,10 @@ const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
 const SERVER_IMAGE: (&str, &str) = ("KVS_SERVER_IMAGE", "localhost/aryavarth/kvs-server:none");
 /// Stores that use only fields that the previous operator supports. A newer field would change the pods at the upgrade:
 /// the installed CRD is the current one and keeps the field, but only the current operator applies it.
-const STORES: [(&str, &str); 3] = [
+const STORES: [(&str, &str); 5] = [
     ("plain", "{}"),
     ("rayon", "{threadPool: {strategy: rayon, size: 2}, resources: {requests: {cpu: 10m, memory: 16Mi}}}"),
     ("sled", "{engine: sled, service: {annotations: {example.com/a: b}}}"),
-];
-/// More stores, for a previous operator that supports replication.
-const GROUPS: [(&str, &str); 2] = [
     ("group", "{replicas: 3}"),
     ("required", "{replicas: 3, image: 'localhost/aryavarth/kvs-server:own', scheduling: {spread: Required}}"),
 ];
@@ -50,19 +47,15 @@ pub(crate) fn previous() -> Option<PathBuf> {
 pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
     let previous = previous().ok_or_else(|| Failure::Setup(format!("{PREVIOUS} is not set")))?;
     let this = namespace.cluster.settings.kvs_operator.clone();
-    let crds = namespace.cluster.shell(&format!("'{}' crd", previous.display())).succeed().await?;
-    let has_groups = crds.contains("replicas must be 1, 3 or 5");
-    let stores: Vec<(&str, &str)> = STORES.into_iter().chain(GROUPS.into_iter().filter(|_| has_groups)).collect();
-    eprintln!("    {} stores, {} replicated ones", stores.len(), if has_groups { "with" } else { "without" });
     let mut before = Vec::new();
     for (round, program) in [&previous, &this, &previous, &this].into_iter().enumerate() {
         let mut operator = start(&namespace, program)?;
         if round == 0 {
-            for (name, spec) in &stores {
+            for (name, spec) in STORES {
                 namespace.store(name).apply(spec).await?;
             }
         }
-        for (name, _) in &stores {
+        for (name, _) in STORES {
             touch(&namespace.store(name), &format!("turn-{round}")).await?;
         }
         // Create a new store. Once its pod exists, the operator is working and has already processed all older stores.
@@ -72,11 +65,11 @@ pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
             .await
             .map_err(|failure| Failure::Unexpected(format!("{failure}\n{}", operator.log())))?;
         if round == 0 {
-            for (name, _) in &stores {
+            for (name, _) in STORES {
                 pod(&namespace, name).await?;
             }
             before = pod_states(&namespace).await?;
-            assert_eq!(before.len(), stores.len(), "{before:?}");
+            assert_eq!(before.len(), STORES.len(), "{before:?}");
         }
         sleep(OBSERVATION_PERIOD).await;
         assert_eq!(
@@ -118,7 +111,7 @@ async fn pod_states(namespace: &Namespace) -> Result<Vec<String>, Failure> {
     let mut pod_states = Vec::new();
     for set in sets.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing StatefulSets"))? {
         let name = set.name_any();
-        if STORES.iter().chain(&GROUPS).any(|(store, _)| *store == name) {
+        if STORES.iter().any(|(store, _)| *store == name) {
             let pod = namespace.store(&name).pod().await?;
             let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
             let restarts: i32 = containers.map(|container| container.restart_count).sum();

@@ -4,6 +4,7 @@
 //!
 //! Invariant: no Helm operation on the operator or its CRDs affects a store's pod, volume or data.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -14,6 +15,8 @@ use kvs_e2e::process::Program;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::Store;
 use kvs_e2e::{Failure, repository};
+use kvs_operator::crd::definitions_yaml;
+use serde::Deserialize as _;
 
 use crate::incidents::wait_until_degraded;
 
@@ -22,9 +25,7 @@ const HELM_LIMIT: Duration = Duration::from_secs(170);
 /// The time limit for deleting the CRDs with all stores.
 const DELETION_LIMIT: Duration = Duration::from_secs(120);
 /// The chart before the upgrade.
-const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.1.0.tgz";
-/// Fields of the spec that the previous CRD does not have.
-const NEW_FIELDS: [&str; 3] = ["tls", "auth", "podTemplate"];
+const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.9.0.tgz";
 
 /// Runs `upgrade_roll_back_and_adopt` with Helm 3.
 pub(super) async fn with_helm_3(namespace: Namespace) -> TestResult {
@@ -49,10 +50,13 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     let none = ["--set=image.repository=none", "--set=image.pullPolicy=Never"];
     let previous = repository().join(PREVIOUS);
     helm(&["install", OPERATOR_RELEASE]).args([&previous]).args(none).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "the previous chart's CRD must lack the new fields");
+    let previous_fields = installed_fields(namespace).await?;
+    let definitions = definitions_yaml();
+    let of_store = serde_yaml::Deserializer::from_str(&definitions).next().expect("the first CRD is that of KvsStore");
+    let current_fields = fields(CustomResourceDefinition::deserialize(of_store).expect("it is a CRD"));
 
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "an upgrade must update the CRD");
+    assert_eq!(installed_fields(namespace).await?, current_fields, "an upgrade must update the CRD");
     let store = namespace.store("orders");
     store.apply("{threadPool: {strategy: inline}, update: {rollout: Active}}").await?;
     store.ready().await?;
@@ -60,12 +64,10 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     let pod = store.pod().await?.uid();
 
     helm(&["rollback", OPERATOR_RELEASE, "1"]).succeed().await?;
-    assert_eq!(new_fields(namespace).await?, [false; 3], "a rollback must restore the previous CRD");
+    assert_eq!(installed_fields(namespace).await?, previous_fields, "a rollback must restore the previous CRD");
     check_untouched(&store, pod.as_deref()).await?;
-    // Upgrade instead of rolling forward with `helm rollback`. The CRDs that the previous chart lacks belong to no
-    // release at this point, and Helm 3 can't adopt them in a rollback.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE])).await?;
-    assert_eq!(new_fields(namespace).await?, [true; 3], "a second upgrade must update the CRD again");
+    assert_eq!(installed_fields(namespace).await?, current_fields, "a second upgrade must update the CRD again");
     store.ready().await?;
     check_untouched(&store, pod.as_deref()).await?;
 
@@ -136,15 +138,16 @@ pub(super) async fn uninstall_operator_and_crds(namespace: &Namespace, helm_vers
     delete.limit(DELETION_LIMIT).succeed().await.map(drop)
 }
 
-/// For each entry of `NEW_FIELDS`, whether the installed CRD has that field.
-async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
+async fn installed_fields(namespace: &Namespace) -> Result<BTreeMap<String, Option<String>>, Failure> {
     let crds = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
-    let crd = crds.get(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;
-    let schema = crd.spec.versions.first().and_then(|version| version.schema.clone());
-    let properties = schema.and_then(|schema| schema.open_api_v3_schema).and_then(|schema| schema.properties);
-    let spec = properties.and_then(|mut properties| properties.remove("spec")).and_then(|spec| spec.properties);
-    let fields = spec.ok_or_else(|| Failure::Unexpected("the CRD has no spec".into()))?;
-    Ok(NEW_FIELDS.map(|field| fields.contains_key(field)))
+    crds.get(CRD_NAME).await.map(fields).map_err(Failure::kubernetes("reading the CRD"))
+}
+
+/// The fields of the spec with their descriptions, by which the CRDs of two releases differ.
+fn fields(mut crd: CustomResourceDefinition) -> BTreeMap<String, Option<String>> {
+    let schema = crd.spec.versions.remove(0).schema.and_then(|schema| schema.open_api_v3_schema);
+    let spec = schema.and_then(|schema| schema.properties?.remove("spec")?.properties).expect("the CRD has a spec");
+    spec.into_iter().map(|(name, field)| (name, field.description)).collect()
 }
 
 /// Checks that the store's pod was neither replaced nor restarted, and that its data and PVC still exist.

@@ -26,7 +26,7 @@ fn recovery_is_advised_only_when_the_data_of_a_majority_is_gone() {
     world.view(4).last_entry = Some((3, 9));
     world.loses_disk(0);
     world.loses_disk(1);
-    world.evidence.views.remove("orders-2");
+    world.observed.evidence.views.remove("orders-2");
     assert_degraded(&world, reasons::NO_LEADER, &["orders-0: not in a group", "orders-2: no response"]);
     world.loses_disk(2);
     let advice = "kubectl kvs recover orders --namespace shop";
@@ -57,7 +57,7 @@ fn members_that_cannot_reach_each_other_have_the_cause_and_a_command() {
             reasons::MEMBER_UNREACHABLE,
             &[summary, advice, &format!("orders-1: can't reach orders-2 ({cause}")],
         );
-        world.evidence.unchanged_for = Duration::from_secs(5);
+        world.observed.evidence.unchanged_for = Duration::from_secs(5);
         assert_not_degraded(&world);
     }
 }
@@ -66,44 +66,31 @@ fn members_that_cannot_reach_each_other_have_the_cause_and_a_command() {
 fn a_member_that_is_starting_has_until_the_last_deadline() {
     let mut world = World::new(&["new"; 3], None);
     world.cannot_reach(0, 1, "refused");
-    world.evidence.views.remove("orders-1");
-    world.evidence.opening.push("orders-1".into());
+    world.observed.evidence.views.remove("orders-1");
+    world.observed.evidence.opening.push("orders-1".into());
     assert_not_degraded(&world);
-    world.evidence.unchanged_for = PROGRESS_DEADLINE;
+    world.observed.evidence.unchanged_for = PROGRESS_DEADLINE;
     assert_degraded(&world, reasons::STALLED, &["0/3", "orders-1: opening its data", "kubectl kvs logs orders"]);
 }
 
 #[test]
 fn a_rollout_is_stalled_only_if_it_does_not_wait_for_a_user() {
     let mut world = World::new(&["old"; 3], Some(0));
-    world.evidence.views.clear();
-    world.evidence.unchanged_for = PROGRESS_DEADLINE;
+    world.observed.evidence.views.clear();
+    world.observed.evidence.unchanged_for = PROGRESS_DEADLINE;
     assert_degraded(&world, reasons::STALLED, &["0/3 members run the new pod template", "port 9090"]);
     world.store.spec.update.strategy = crate::crd::UpdateStrategy::OnDelete;
     assert_not_degraded(&world);
 }
 
 #[test]
-fn older_servers_are_diagnosed_without_their_new_fields() {
-    let mut world = World::new(&["new"; 3], Some(0));
-    world.reports(1, json!({"lastEntry": null}));
-    assert_degraded(&world, reasons::MEMBER_UNREACHABLE, &["orders-1: no leader"]);
-    // These servers stay ready without a leader.
-    world.reports(0, json!({}));
-    world.reports(2, json!({}));
-    world.observed.reports = Default::default();
-    assert_degraded(&world, reasons::NO_LEADER, &[]);
-    assert!(condition(&world, "Available").starts_with("False NotServing"));
-}
-
-#[test]
 fn the_warning_of_a_pod_or_of_the_stateful_set_is_quoted() {
     let mut world = World::new(&["old", "old", "new"], Some(0));
     world.never_starts(2);
-    world.evidence.warnings.insert("orders-2".into(), "FailedMount: secret nope not found".into());
+    world.observed.evidence.warnings.insert("orders-2".into(), "FailedMount: secret nope not found".into());
     assert_degraded(&world, "ContainerNotStarted", &["secret nope not found", "kubectl describe pod orders-2"]);
     world.observed.pods.pop();
-    world.evidence.warnings.insert("orders".into(), "FailedCreate: no PriorityClass nope".into());
+    world.observed.evidence.warnings.insert("orders".into(), "FailedCreate: no PriorityClass nope".into());
     assert_degraded(&world, reasons::POD_REFUSED, &["no PriorityClass nope"]);
 }
 

@@ -1,10 +1,8 @@
-# A spec, and its archiver in the form of operator 0.7.0.
+# A spec, and its archiver in the form of operator 0.9.0.
 archiver:
   apiVersion: apps/v1
   kind: Deployment
   metadata:
-    annotations:
-      kvs.aryavarth.io/template-hash: 2a9a1f897fc99735
     labels:
       app.kubernetes.io/component: backup
       app.kubernetes.io/instance: orders
@@ -27,7 +25,10 @@ archiver:
       matchLabels:
         kvs.aryavarth.io/archiver: orders
     strategy:
-      type: Recreate
+      rollingUpdate:
+        maxSurge: 0
+        maxUnavailable: 1
+      type: RollingUpdate
     template:
       metadata:
         labels:
@@ -72,9 +73,16 @@ archiver:
             value: http://proxy.example:3128
           - name: KVS_BUCKET_KEYS_DIR
             value: /etc/kvs-bucket-keys
-          image: localhost/aryavarth/kvs-server:0.1.0
+          image: localhost/aryavarth/kvs-server:0.9.0
           imagePullPolicy: IfNotPresent
           name: kvs-archiver
+          readinessProbe:
+            exec:
+              command:
+              - /kvs-client
+              - --version
+            periodSeconds: 30
+            timeoutSeconds: 10
           resources:
             limits:
               memory: 1Gi
@@ -108,6 +116,14 @@ archiver:
           seccompProfile:
             type: RuntimeDefault
         tolerations:
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 5
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 5
         - key: dedicated
           operator: Exists
         volumes:
@@ -142,6 +158,7 @@ spec:
     tokenSecretRef:
       key: token
       name: keys
+  image: localhost/aryavarth/kvs-server:0.9.0
   podTemplate:
     metadata:
       labels:

@@ -1,5 +1,0 @@
-apiVersion: kvs.aryavarth.io/v1alpha1
-kind: KvsStore
-metadata:
-  name: orders
-spec: {replicas: 3}
