@@ -74,20 +74,6 @@ pub enum Refusal {
     TimeNotArchived,
 }
 
-impl Refusal {
-    /// Recognizes the message of a program up to version 0.5.0, which does not name the refusal.
-    #[must_use]
-    pub fn of_older_text(text: &str) -> Option<Self> {
-        let words = [
-            ("holds no complete backup", Self::BackupMissing),
-            ("is a backup of the shards", Self::BackupHasShards),
-            ("cannot choose a backup", Self::BackupAmbiguous),
-            ("cannot go back with the archive", Self::TimeNotArchived),
-        ];
-        words.into_iter().find_map(|(words, refusal)| text.contains(words).then_some(refusal))
-    }
-}
-
 /// Splits `[Detail] text`.
 fn split_detail(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix('[')?.split_once("] ").filter(|(detail, _)| detail.bytes().all(|byte| byte.is_ascii_alphabetic()))
