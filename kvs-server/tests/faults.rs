@@ -437,7 +437,7 @@ fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
 fn a_second_clear_gets_busy_and_blocks_no_other_request() {
     let (meeting, server, mut first) = clearing();
     assert_eq!(code_of(&Wire::connect(server.addr).ask(r#"{"clear":{}}"#)), "busy");
-    assert_eq!(Wire::connect(server.addr).ask(r#"{"count":{}}"#), r#"{"ok":0}"#);
+    assert_eq!(Wire::connect(server.addr).ask(r#"{"count":{},"db":1}"#), r#"{"ok":0}"#);
     meeting.wait();
     assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
     server.stop().unwrap();

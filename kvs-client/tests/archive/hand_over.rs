@@ -393,7 +393,7 @@ fn the_admin_port_cannot_block_a_standby_that_has_no_operator() {
 }
 
 #[test]
-fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
+fn a_planned_hand_over_needs_only_a_majority() {
     let group = Group::of(3);
     let scene = Scene::new(None);
     let start = |number| scene.member_of(&group, number, &[]);
@@ -403,13 +403,10 @@ fn a_member_of_an_unknown_version_prevents_only_a_planned_hand_over() {
     let members = [0, 1].map(start).map(ready);
     let _archiver = archive(&scene, &members[0]);
     let standby = Standby::start(&scene, "west", "west");
-    until_slowly("the hand-over is refused for the missing member", || {
-        let outcome = members[0].run(["hand-over", "--to", "west"]);
-        assert_ne!(outcome.code, Some(0));
-        outcome.errors.contains("has not reported its version").then_some(())
+    until_slowly("the store is handed over", || {
+        (members[0].run(["hand-over", "--to", "west"]).code == Some(0)).then_some(())
     });
-    drop(standby);
-    force(&scene);
+    standby.finishes();
     members.iter().for_each(is_sealed);
 }
 
