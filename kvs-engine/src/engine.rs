@@ -416,7 +416,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// afterwards, as after [`enqueue`](Self::enqueue).
     #[doc(hidden)]
     fn run(&self, _program: Box<dyn Program>, completion: Completion) {
-        let refusal = Error::NotSupported { engine: Self::NAME, what: "a program", instead: "submit operations" };
+        let refusal = Error::NotSupported { engine: Self::NAME, what: "programs", instead: "submit operations" };
         completion.complete(Err(refusal));
     }
 
