@@ -21,6 +21,9 @@ pub const ADMIN_PORT: u16 = 9090;
 /// The environment variable with which the operator keeps a server from opening its data. It is set in the pod that
 /// restores a store with several members, which would otherwise serve alone until it is replaced.
 pub const AWAIT_MEMBERS_VARIABLE: &str = "KVS_AWAIT_MEMBERS";
+/// The environment variable with which the operator tells a single server that its store has had data. The server then
+/// refuses an empty directory.
+pub const HAS_DATA_VARIABLE: &str = "KVS_HAS_DATA";
 
 /// The settings of a configuration file. Flags and `KVS_*` environment variables override them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,6 +32,9 @@ pub struct Status {
     /// file, and if a token is so short that these bits would help to guess it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tokens_check: Option<u16>,
+    /// The time since the server has last refused a missing or wrong token; `None` if it never has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_refused_seconds_ago: Option<u64>,
     /// The name of the engine.
     pub engine: String,
     /// The strategy of the thread pool.

@@ -16,6 +16,7 @@ mod grant;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::time::{Duration, Instant};
 
 use kvs_commands::Scope;
 use kvs_protocol::names::Role;
@@ -42,6 +43,8 @@ pub(crate) struct Access {
     credentials: RwLock<Credentials>,
     /// Counts how often the credentials were replaced. A session recomputes its role only when this number has changed.
     generation: AtomicU64,
+    /// When a client was last refused for a missing or wrong token.
+    last_refusal: Mutex<Option<Instant>>,
     metrics: Arc<Metrics>,
     /// The runtime that sends the delayed response to a failed authentication attempt.
     runtime: Handle,
@@ -54,9 +57,21 @@ impl Access {
             is_required: credentials.is_some(),
             credentials: RwLock::new(credentials.unwrap_or_default()),
             generation: AtomicU64::new(1),
+            last_refusal: Mutex::default(),
             metrics,
             runtime,
         })
+    }
+
+    /// The time since a client was last refused for a missing or wrong token.
+    pub(crate) fn since_last_refusal(&self) -> Option<Duration> {
+        self.last_refusal.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
+    }
+
+    /// Notes the time of a refusal, and returns its error.
+    fn unauthenticated(&self, message: &str) -> WireError {
+        *self.last_refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        WireError::new(ErrorCode::Unauthenticated, message)
     }
 
     /// Replaces the credentials. The new credentials also apply to sessions that are already open.
@@ -176,7 +191,7 @@ impl Session {
             (Some(Grant { scope, .. }), _) => scope.check(needed_scope()),
             (None, Some(_)) => {
                 let message = "authentication required: send `auth` with a token first";
-                Err(WireError::new(ErrorCode::Unauthenticated, message))
+                Err(self.access.unauthenticated(message))
             }
         }
     }
@@ -201,7 +216,7 @@ impl Session {
         self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
         let message = if self.is_locked_out() { LOCKED_OUT } else { "invalid token" };
-        Err(WireError::new(ErrorCode::Unauthenticated, message))
+        Err(self.access.unauthenticated(message))
     }
 
     /// Leaves the client the rights of its certificate, which it can't send again. Its failed attempts still count.

@@ -107,6 +107,18 @@ impl DataDir {
         Ok(engine_of(&self.path)?.is_some())
     }
 
+    /// Fails if the directory of a KvsStore that has had data is empty.
+    pub(crate) fn refuse_empty(&self) -> Result<(), ServerError> {
+        if self.holds_data()? {
+            return Ok(());
+        }
+        let cause = format!(
+            "{} is empty; restore a backup with kubectl kvs restore, or start empty: delete the KvsStore, and apply it again",
+            self.path.display()
+        );
+        Err(ServerError::io("the store has lost its data", std::io::Error::other(cause)))
+    }
+
     /// Whether the directory is a backup that has not been opened as a store. A subdirectory named `BACKUP` does not
     /// make it a backup.
     pub(crate) fn is_backup(&self) -> bool {

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 use kvs_engine::{Backend, KvsEngine, Observer};
-use kvs_protocol::config::AWAIT_MEMBERS_VARIABLE;
+use kvs_protocol::config::{AWAIT_MEMBERS_VARIABLE, HAS_DATA_VARIABLE};
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;
 use tokio::net::TcpListener;
@@ -89,9 +89,12 @@ pub struct Server {
 pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), ServerError> {
     let data_dir = DataDir::choose(&settings)?;
     restored::refuse_unfinished(&data_dir)?;
+    if is_set(HAS_DATA_VARIABLE) {
+        data_dir.refuse_empty()?;
+    }
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
-    if std::env::var_os(AWAIT_MEMBERS_VARIABLE).is_some_and(|value| value == "true") {
+    if is_set(AWAIT_MEMBERS_VARIABLE) {
         tracing::info!(
             "the data is restored; waiting for the operator to restart this server as a member of its group"
         );
@@ -107,6 +110,11 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
         return Ok(());
     };
     server.serve_store(store, opened, stop)
+}
+
+/// Whether the operator has set a variable.
+fn is_set(variable: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|value| value == "true")
 }
 
 impl Server {

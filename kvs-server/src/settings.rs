@@ -152,10 +152,7 @@ impl Settings {
             max_change_bytes: config.max_change_bytes,
             max_script_ms: config.max_script_ms,
             journals: config.journals,
-            // If `store` is set, the server runs in a pod, and the operator restricts access to the pod's address. So
-            // unauthenticated clients are allowed by default. The operator cannot set `allowUnauthenticated`
-            // explicitly, because older servers reject unknown settings.
-            allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
+            allow_unauthenticated: config.allow_unauthenticated.unwrap_or(false),
             allow_flush: config.allow_flush,
             notify_keyspace_events: config.notify_keyspace_events,
             queues: config.queues,
@@ -468,8 +465,7 @@ mod tests {
             Settings::from_config(ServerConfig { allow_unauthenticated: Some(true), ..at(addr) }).unwrap();
             Settings::from_config(ServerConfig { auth_tokens: Some("tokens".into()), ..at(addr) }).unwrap();
             let member = ServerConfig { store: Some("shop/orders".into()), ..at(addr) };
-            Settings::from_config(member.clone()).unwrap();
-            Settings::from_config(ServerConfig { allow_unauthenticated: Some(false), ..member }).unwrap_err();
+            Settings::from_config(member).unwrap_err();
             let tls = |mode| TlsConfig {
                 allow_plain: None,
                 cert: Some("cert".into()),

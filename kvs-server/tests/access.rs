@@ -256,7 +256,7 @@ fn a_public_address_needs_authentication_or_allow_unauthenticated() {
 
 /// `kvs-client` also reads `KVS_STORE`, so the environment variable may not be meant for the server.
 #[test]
-fn a_store_in_the_environment_does_not_permit_unauthenticated_access() {
+fn only_the_pod_of_a_kvs_store_permits_unauthenticated_access_by_default() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("kvs.yaml"), "store: shop/orders\n").unwrap();
     let print = |arguments: &[&str], variables: &[(&str, &str)]| {
@@ -265,16 +265,17 @@ fn a_store_in_the_environment_does_not_permit_unauthenticated_access() {
         output(command.env("KVS_ADDR", "0.0.0.0:0").envs(variables.iter().copied()))
     };
     let variable = ("KVS_STORE", "shop/orders");
-    let (code, _, error) = print(&[], &[variable]);
-    assert_eq!(code, Some(2), "{error}");
-    assert!(error.contains("--auth-tokens") && error.contains("--allow-unauthenticated"), "{error}");
-    for (arguments, variables) in [
-        (&["--store", "shop/orders"][..], &[][..]),
-        (&["--store", "shop/orders"], &[variable]),
-        (&["--config", "kvs.yaml"], &[]),
-        (&["--config", "kvs.yaml"], &[variable]),
-        (&[], &[variable, ("KVS_ALLOW_UNAUTHENTICATED", "true")]),
-    ] {
+    let pod = ("KUBERNETES_SERVICE_HOST", "10.0.0.1");
+    for (arguments, variables) in
+        [(&[][..], &[variable, pod][..]), (&["--store", "shop/orders"], &[]), (&["--config", "kvs.yaml"], &[])]
+    {
+        let (code, _, error) = print(arguments, variables);
+        assert_eq!(code, Some(2), "{arguments:?} {variables:?}: {error}");
+        assert!(error.contains("--auth-tokens") && error.contains("--allow-unauthenticated"), "{error}");
+    }
+    for (arguments, variables) in
+        [(&["--config", "kvs.yaml"][..], &[pod][..]), (&[], &[variable, ("KVS_ALLOW_UNAUTHENTICATED", "true")])]
+    {
         let (code, out, error) = print(arguments, variables);
         assert_eq!(code, Some(0), "{arguments:?} {variables:?}: {error}");
         assert!(out.contains("store: shop/orders  #") && out.contains("allowUnauthenticated: true  #"), "{out}");

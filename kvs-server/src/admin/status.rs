@@ -115,6 +115,7 @@ impl AdminState {
             tls: self.has_tls,
             authentication: self.needs_authentication,
             tokens_check: self.access.tokens_check(),
+            token_refused_seconds_ago: self.access.since_last_refusal().map(|time| time.as_secs()),
             engine: self.metrics.labels.engine.into_str().to_owned(),
             pool: self.metrics.labels.pool.into_str().to_owned(),
             threads: self.threads,

@@ -16,6 +16,9 @@ use super::fields::{FIELDS, Field};
 use super::{Settings, protections};
 use crate::error::ServerError;
 
+/// Kubernetes sets this environment variable in every pod.
+const POD_VARIABLE: &str = "KUBERNETES_SERVICE_HOST";
+
 /// The clap argument id, the flag and the environment variable of each setting. The names are static, because clap
 /// keeps references to them.
 static NAMES: LazyLock<Vec<[String; 3]>> =
@@ -145,10 +148,10 @@ impl Arguments {
             put(&mut config, given.field.path, given.value.clone());
         }
         let mut config: ServerConfig = serde_yaml::from_value(config).expect("each value was checked before");
-        // If `store` is set, unauthenticated clients are allowed by default. The environment variable `KVS_STORE` must
-        // not have this effect, because the variable may be meant for `kvs-client`.
-        if file.store.is_none() && self.given("store").is_some_and(|given| !given.is_flag) {
-            config.allow_unauthenticated.get_or_insert(false);
+        // The operator writes `store` into the file, and its KvsStore decides who may connect. It can't write this
+        // setting too, because a changed file restarts the pods.
+        if file.store.is_some() && std::env::var_os(POD_VARIABLE).is_some() {
+            config.allow_unauthenticated.get_or_insert(true);
         }
         config
     }
