@@ -120,7 +120,8 @@ fn backups_are_listed_reused_retained_and_restored_alike_in_directories_and_buck
         assert_eq!(first["folder"], format!("{root}/orders/b-00000001"));
         scene.run(&format!("kvs-client backup {root}/orders/b-00000001"), &[]).assert_fails_naming(7, &["exists"]);
         scene.server.run(["set", "day", "tuesday"]).assert_prints("");
-        let earlier = backup("b-00000002", &[("KVS_BACKUP_REPORT_EXISTING", "true")]);
+        let reused_name = ("KVS_BACKUP_REPORT_EXISTING", "true");
+        let earlier = backup("b-00000002", &[reused_name, ("KVS_ADDR", &other.addr.to_string())]);
         for mut found in [backup("b-00000001 --reuse", &[]), earlier] {
             assert!(found.as_object_mut().unwrap().remove("made_at").is_some());
             // Only a new backup counts the keys.
@@ -128,7 +129,11 @@ fn backups_are_listed_reused_retained_and_restored_alike_in_directories_and_buck
             assert_eq!(found, first);
         }
 
-        let last = backup("c --remove a-foreign,b-00000001,missing", &[("KVS_BACKUP_REMOVE_SAME_STORE", "true")]);
+        let again = backup("b-00000003", &[reused_name]);
+        assert_eq!(again["folder"], format!("{root}/orders/b-00000003"), "the same store gets a new backup");
+
+        let last =
+            backup("c --remove a-foreign,b-00000001,b-00000003,missing", &[("KVS_BACKUP_REMOVE_SAME_STORE", "true")]);
         assert_eq!(last["kept"], json!(["a-foreign"]));
         assert_eq!(scene.listed(root), ["orders/a-foreign", "orders/c"]);
         let listed = scene.json(&format!("kvs-client -o json backups {root}/orders/"), &[]).remove(1);

@@ -64,9 +64,7 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
     }
     let mut backup = if flags.reuse && exists(location)? {
         CompletedBackup::existing(location)?
-    } else if job::is_set(job::REPORT_EXISTING)
-        && let Some(existing) = job::earlier_backup(location)?
-    {
+    } else if let Some(existing) = job::backup_of_former_store(session, location).await? {
         let mut backup = CompletedBackup::existing(&existing)?;
         for name in &flags.remove {
             if exists(&location.parent().join(name))? {

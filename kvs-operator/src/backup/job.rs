@@ -28,7 +28,7 @@ const TTL_SECONDS: i32 = 24 * 3600;
 const SEARCH_TTL_SECONDS: i32 = 300;
 
 /// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
-/// the same name. If one exists, the client reports it and makes no new backup.
+/// the same name. If that has the data of a former store, the client reports it and makes no new backup.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";

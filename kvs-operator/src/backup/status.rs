@@ -179,8 +179,8 @@ fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
     let made = report.made_at.map_or_else(|| "earlier".to_owned(), |time| format!("at {}", seconds(time)));
     let store_id = report.store_id.as_deref().unwrap_or("unknown");
     let message = format!(
-        "{place} already holds a backup of this name: {bytes} bytes, made {made}, storeId {store_id}. It was checked, \
-         can be restored, and was not overwritten. To back up the present data, create a KvsBackup of another name"
+        "{place} already holds a backup of this name, of a former store: {bytes} bytes, made {made}, storeId {store_id}. \
+         It was checked, can be restored, and was not overwritten. To back up the present data, create a KvsBackup of another name"
     );
     ConditionValue::yes(reasons::BACKUP_FOUND, message).warn()
 }

@@ -4,7 +4,7 @@
 //! The Job runs the client from the store's image, which may be older than the operator. An older client rejects an
 //! unknown flag but ignores an unknown environment variable, so the Job passes these options as environment variables.
 //!
-//! Invariants: if an earlier KvsBackup of the same name and store left a backup, that backup is reported and never changed. With
+//! Invariants: the backup of an earlier KvsBackup is never changed, and never stands in for one of the same data. With
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
 
 use std::fs;
@@ -17,11 +17,11 @@ use kvs_objects::origin::Origin;
 use kvs_objects::{Location, backups};
 use serde_json::Value;
 
+use crate::connection::session::Session;
 use crate::error::{Error, cannot_read, cannot_write};
 
-/// If this variable is `true` and an earlier KvsBackup of the same name left a complete backup, the client reports that
-/// backup instead of making a new one.
-pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
+/// If this variable is `true`, the client looks for [`backup_of_former_store`].
+const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// The Job sets this variable to `true` if the store can't be backed up. The client can then only report an existing
 /// backup.
 pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
@@ -43,9 +43,27 @@ pub(crate) fn write_termination_log(path: &Path, message: &Value) -> Result<(), 
     fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))
 }
 
+/// The backup of an earlier KvsBackup of this name, if its store is gone or has other data now. The manifests of a lost
+/// namespace then lead back to that backup. In all other cases, the KvsBackup needs a new one.
+pub(super) async fn backup_of_former_store(
+    session: &mut Session,
+    location: &Location,
+) -> Result<Option<Location>, Error> {
+    if !is_set(REPORT_EXISTING) {
+        return Ok(None);
+    }
+    let Some(earlier) = earlier_backup(location)? else { return Ok(None) };
+    if is_set(EXISTING_ONLY) {
+        return Ok(Some(earlier));
+    }
+
+    let ids = origin(&earlier)?.store_id.zip(session.store_id().await?);
+    Ok(ids.is_some_and(|(former, present)| former != present).then_some(earlier))
+}
+
 /// Finds the newest backup that an earlier KvsBackup of the same name and store made in the parent of `location`. The
 /// directory of such a backup is named `NAME-` followed by eight digits of a uid.
-pub(super) fn earlier_backup(location: &Location) -> Result<Option<Location>, Error> {
+fn earlier_backup(location: &Location) -> Result<Option<Location>, Error> {
     let (own, parent) = (location.name(), location.parent());
     let Some(name) = name_of(&own) else { return Ok(None) };
     let found = match backups::find(&parent, 0) {
