@@ -35,7 +35,7 @@ resources: {}
 jobResources: {}
 # Service for clients: {type: ClusterIP, port: 4000, annotations: {}}.
 service: {}
-# Authentication of clients: {mode: Token, generateToken: true}, or tokenSecretRef for a Secret of your own.
+# Authentication of clients. A new store gets a token in the Secret NAME-token; {mode: None} admits every client.
 auth: {}
 # TLS for clients: {mode: Server, secretName: orders-tls} or {mode: Mutual, issuerRef: {name: my-issuer}}.
 tls: {}

@@ -15,6 +15,7 @@ pub mod build;
 mod claim_metadata;
 pub(crate) mod client_pod;
 mod collect;
+mod default_token;
 pub mod evidence;
 mod fallback;
 #[cfg(test)]
@@ -58,6 +59,7 @@ use kube::runtime::controller::Action;
 use kvs_protocol::kubernetes::in_place::Restore;
 
 use apply::{Applied, Outcome, apply};
+use default_token::Decision;
 use hold::Hold;
 use members::next_members;
 use observe::{Observed, Observer};
@@ -105,6 +107,13 @@ struct Pass {
     features: Features,
 }
 
+impl Pass {
+    fn refused(errors: Vec<ValidationError>, observed: Observed, restore: Option<Restore>) -> Self {
+        let features = Features { restore, ..Features::default() };
+        Self { validation: Err(errors), observed, outcome: Outcome::default(), features }
+    }
+}
+
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
         let restore = in_place::of(store);
@@ -113,15 +122,14 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let mut pass = match validate(store, &self.settings) {
             Ok(valid) => {
                 // The futures are boxed, because an unoptimized build has several copies of each on the stack.
-                let prepared = Box::pin(self.prepare(store, valid)).await?;
-                Box::pin(self.manage(store, prepared, restore)).await?
+                let mut prepared = Box::pin(self.prepare(store, valid)).await?;
+                match default_token::decide(&self.cluster, store, &mut prepared.valid, &prepared.observed).await? {
+                    Decision::Continue => Box::pin(self.manage(store, prepared, restore)).await?,
+                    Decision::Restart => return Ok(Action::await_change()),
+                    Decision::Refuse(error) => Pass::refused(vec![error], prepared.observed, restore),
+                }
             }
-            Err(errors) => Pass {
-                validation: Err(errors),
-                observed: self.observer.observe(store, None).await?,
-                outcome: Outcome::default(),
-                features: Features { restore, ..Features::default() },
-            },
+            Err(errors) => Pass::refused(errors, self.observer.observe(store, None).await?, restore),
         };
         // If the failure may be temporary, retry before reporting it in the status.
         if let Some(error) = pass.outcome.failure.take_if(|error| !error.is_reportable(failures)) {

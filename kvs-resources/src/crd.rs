@@ -180,6 +180,7 @@ pub use values_schema::store_values_schema;
 #[x_kube(validation = Rule::new(
     "!has(self.bootstrap) || has(oldSelf.bootstrap) && self.bootstrap == oldSelf.bootstrap"
 ).message("bootstrap is immutable; set it when you create the store"))]
+#[x_kube(validation = service::external_rule())]
 pub struct KvsStoreSpec {
     /// Storage engine: kvs or sled. Immutable.
     #[serde(default)]
@@ -323,7 +324,8 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub service: ServiceOptions,
 
-    /// Authentication of clients. Unset: every client that can reach the store can read and write all keys.
+    /// Authentication of clients. If a new store has neither this field nor tls.mode Mutual, the operator writes
+    /// {mode: Token, generateToken: true} here. {mode: None} admits every client that can reach the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
 
@@ -386,8 +388,15 @@ pub struct KvsStoreSpec {
 impl KvsStoreSpec {
     /// Whether `archive.restoreIfEmpty` decides how this store starts. A further shard gets a `bootstrap` instead.
     pub fn restores_if_empty(&self) -> bool {
-        let is_set = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty == Some(true));
-        is_set && self.bootstrap.is_none() && self.shard_of.is_none()
+        let is_wanted = self.archive.as_ref().is_some_and(|archive| archive.restore_if_empty != Some(false));
+        is_wanted && self.bootstrap.is_none() && self.shard_of.is_none()
+    }
+
+    /// Whether the spec decides who can use the store. A further shard follows its store.
+    pub fn names_its_clients(&self) -> bool {
+        let has_mode = self.auth.as_ref().is_some_and(|auth| auth.mode.is_some());
+        let is_mutual = self.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
+        has_mode || is_mutual || self.shard_of.is_some()
     }
 
     /// Whether the store has `shards`, or is one of the further shards of such a store.

@@ -34,6 +34,10 @@ pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 /// The annotation that marks a StatefulSet once its members have formed their Raft group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
+/// The annotation of a StatefulSet whose single server has served, and so must never start on an empty volume.
+pub const HAS_DATA: &str = "kvs.aryavarth.io/has-data";
+/// The annotation of a KvsStore whose `auth` the operator has written.
+pub const DEFAULT_TOKEN: &str = "kvs.aryavarth.io/default-token";
 /// The annotation that records a completed restore on the first member's PVC.
 pub const RESTORED: &str = "kvs.aryavarth.io/restored";
 /// The pod label in which Kubernetes records the revision of the pod's template.

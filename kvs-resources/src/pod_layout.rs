@@ -43,6 +43,8 @@ pub const SHARDS_VOLUME: &str = "kvs-shards";
 pub const GENERATED_TOKEN_KEY: &str = "token";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
+/// The key of the ConfigMap that exists once a single server has served.
+pub const HAS_DATA_KEY: &str = "has-data";
 /// The name of the data volume. The names of the data PVCs start with this name.
 pub const DATA_VOLUME: &str = "data";
 /// The mount path of the data volume.

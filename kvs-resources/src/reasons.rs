@@ -60,6 +60,8 @@ pub const IMAGE_TOO_OLD: &str = "ImageTooOld";
 pub const LOG_CORRUPTED: &str = "LogCorrupted";
 /// Most members run in one zone.
 pub const MAJORITY_IN_ONE_ZONE: &str = "MajorityInOneZone";
+/// The store has no `auth.mode`, and has stayed open because it existed before.
+pub const NO_AUTHENTICATION: &str = "NoAuthentication";
 /// Most members have lost their data.
 pub const MAJORITY_LOST: &str = "MajorityLost";
 /// Most members run on one node.

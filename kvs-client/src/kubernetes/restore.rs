@@ -6,6 +6,7 @@
 
 use kvs_objects::Source;
 use kvs_objects::archive::time::Zone;
+use kvs_resources::names;
 use serde_json::{Value, json};
 
 use super::backup::State;
@@ -17,7 +18,7 @@ use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
 use crate::connection::api_server::{Cluster, STORE, StoreObject};
 use crate::error::Error;
-use crate::output::Output;
+use crate::output::{Output, print_info};
 
 /// The fields that a copy of a spec must not have, as `(path of the parent, name)`. They describe the state or the
 /// owner of the original store, its volumes, its archive, or a port that only one Service can have.
@@ -61,6 +62,9 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
         spec["storage"]["size"] = size.as_str().into();
     }
     cluster.create(STORE, &id.name, model.user_metadata(), spec).await?;
+    if !model.spec.names_its_clients() {
+        print_info(&format!("clients of {id} need the token in the Secret {}", names::token_secret(&id.name)));
+    }
     let mut object = json!({"store": id.to_string(), "backup": from, "done": false});
     let Some(limit) = flags.wait.limit() else {
         return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
@@ -147,7 +151,7 @@ async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Resul
         }
         ClusterError::NotFound { .. } if flags.like.is_none() => Err(ClusterError::WrongState(format!(
             "the store {namespace}/{backed_up} that was backed up does not exist; copy the spec of another store \
-             with --like STORE, or take the default spec, which has one member and no auth, with --size SIZE"
+             with --like STORE, or take the default spec, which has one member and a generated token, with --size SIZE"
         ))),
         error => Err(error),
     })?;

@@ -89,7 +89,8 @@ pub(super) async fn run(
     let life = limit + allowance(data.listed.bytes) + EXPORT_LIMIT;
     let owner = Job::create(cluster, &owner(store, scratch.name(), &image, life)).await?;
     let mut security = Security::default();
-    security.token_file = connection.security.token_file.clone().filter(|_| spec["auth"]["generateToken"] != true);
+    let shares_token = !spec["auth"]["tokenSecretRef"].is_null();
+    security.token_file = connection.security.token_file.clone().filter(|_| shares_token);
     let export = async {
         let report = scratch.wait_until_ready(&data.target, limit).await?;
         let mut session = open(scratch.name(), security);

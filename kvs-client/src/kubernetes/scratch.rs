@@ -155,8 +155,11 @@ pub(super) fn spec(store: &StoreObject, bootstrap: Value, shards: Option<u32>) -
     // The certificate lacks the names of the scratch store, so its shards would not start. Only forwarded ports reach
     // it, and a token takes the place of client certificates.
     remove(&mut spec, "tls");
-    if store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual) {
+    let is_mutual = store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
+    if is_mutual || store.json().is_null() {
         spec["auth"] = json!({"mode": "Token", "generateToken": true});
+    } else if spec["auth"]["mode"].is_null() {
+        spec["auth"] = json!({"mode": "None"});
     }
     spec["replicas"] = 1.into();
     // It runs beside the members, for which a quota may have just enough room.

@@ -96,7 +96,7 @@ pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) ->
         let message = match field {
             RestoreField::Bootstrap => explain_refusal(refusal, &text),
             RestoreField::RestoreIfEmpty(store) => format!(
-                "{}. The store waits, because archive.restoreIfEmpty is set; to choose the data yourself, run kubectl \
+                "{}. The store waits, because archive.restoreIfEmpty is not false; to choose the data yourself, run kubectl \
                  kvs restore {store} --in-place --until TIME, with a time from kubectl kvs backups {store}",
                 without_file_to_delete(&text)
             ),

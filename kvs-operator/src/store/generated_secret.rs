@@ -8,7 +8,7 @@ use kube::api::ObjectMeta;
 use rustls::crypto::ring::default_provider;
 
 use super::validate::ValidStore;
-use crate::crd::ClaimRetention;
+use crate::crd::{Auth, ClaimRetention};
 use crate::error::Error;
 use crate::names;
 use crate::pod_layout::GENERATED_TOKEN_KEY;
@@ -45,7 +45,7 @@ async fn find_or_create<'a>(
 /// Creates the Secret with the clients' token, if the spec asks for it. Adds a warning to the store if an existing
 /// Secret would be deleted before the data.
 pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> Result<(), Error> {
-    if store.is_paused() || store.spec.auth.as_ref().is_none_or(|auth| auth.generate_token != Some(true)) {
+    if store.is_paused() || !store.spec.auth.as_ref().is_some_and(Auth::generates_token) {
         return Ok(());
     }
     let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;

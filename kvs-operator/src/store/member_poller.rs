@@ -47,6 +47,8 @@ const STATUS: &str = "/status";
 const INTERVAL: Duration = Duration::from_secs(15);
 /// The interval between checks of the Secret that the members of a store share.
 const SECRET_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a refused token counts as recent. A pod that crashes without its token restarts within this time.
+const RECENT_REFUSAL: Duration = Duration::from_secs(360);
 /// A volume counts as full after this many consecutive responses report it. One response is not enough, because a
 /// compaction may be about to free space.
 const RESPONSES_FOR_FULL: u32 = 2;
@@ -78,6 +80,8 @@ pub struct Reports {
     /// Whether at least one member can serve requests. A member of a replicated store can serve only if it reports a
     /// leader.
     pub is_serving: bool,
+    /// Whether a member has recently refused a missing or wrong token.
+    pub refuses_clients: bool,
     /// The version of each server that has ever responded, by the name of its pod.
     pub releases: BTreeMap<String, Release>,
 }
@@ -109,6 +113,8 @@ struct Member {
     shards: Option<ShardsReport>,
     /// See [`Status::tokens_check`].
     tokens_check: Option<u16>,
+    /// Whether that response reports a refused token within [`RECENT_REFUSAL`].
+    refuses_clients: bool,
     /// The version in the last response that the pod has sent.
     release: Option<Release>,
 }
@@ -131,6 +137,7 @@ impl Member {
             wanted_bytes: None,
             shards: None,
             tokens_check: None,
+            refuses_clients: false,
             release: None,
         }
     }
@@ -163,7 +170,11 @@ impl Member {
         self.shards = shards;
         let tokens_check = status.and_then(|status| status.tokens_check);
         let has_other_tokens = std::mem::replace(&mut self.tokens_check, tokens_check) != tokens_check;
+        let refused_ago = status.and_then(|status| status.token_refused_seconds_ago);
+        let refuses_clients = refused_ago.is_some_and(|seconds| seconds < RECENT_REFUSAL.as_secs());
+        let has_other_refusals = std::mem::replace(&mut self.refuses_clients, refuses_clients) != refuses_clients;
         wants_other_size
+            || has_other_refusals
             || has_other_tokens
             || has_other_shards
             || before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
@@ -253,6 +264,7 @@ impl MemberPoller {
             full_volumes: members.iter().filter(|member| member.is_full).map(|member| member.pod.clone()).collect(),
             group: leader.map(|view| view.group.clone()),
             is_serving: members.iter().any(Member::is_serving),
+            refuses_clients: members.iter().any(|member| member.refuses_clients),
             releases: members.iter().filter_map(|member| Some((member.pod.clone(), member.release.clone()?))).collect(),
         };
         self.members().insert(store, members);

@@ -1,4 +1,4 @@
-//! Finds the source of a store with `archive.restoreIfEmpty`: `latest` of its own archive, through the init container
+//! Finds the source of a store whose `archive.restoreIfEmpty` is not false: `latest` of its own archive, through the init container
 //! of `spec.bootstrap`. That container decides whether the archive is empty. This module is pure.
 //!
 //! Invariants:
@@ -115,7 +115,7 @@ mod tests {
     use crate::store::validate::{Settings, validate};
 
     fn orders() -> KvsStore {
-        let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": {"bucket": "shop"}}});
+        let archive = json!({"target": {"objectStorage": {"bucket": "shop"}}});
         store(json!({"replicas": 3, "archive": archive}))
     }
 
@@ -160,7 +160,7 @@ mod tests {
         let ended = Observed { source: observed.source.clone(), ..first_start };
         assert!(event(&orders(), &ended).is_some() && event(&orders(), &observed).is_none());
         let mut without_field = orders();
-        without_field.spec.archive.as_mut().unwrap().restore_if_empty = None;
+        without_field.spec.archive.as_mut().unwrap().restore_if_empty = Some(false);
         assert_eq!(started, reconcile(&without_field, &mut Observed::default()));
         // Neither lost pods nor lost volumes start a restore now.
         observed.pods.clear();

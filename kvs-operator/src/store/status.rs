@@ -3,6 +3,7 @@
 //! Invariants: this module is pure. The status changes only if the state of the store changes. Conditions are
 //! derived from the observed objects, never from the text of the previous status.
 
+mod access;
 mod certificate;
 mod changes;
 mod progress;

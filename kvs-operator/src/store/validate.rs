@@ -14,15 +14,16 @@ mod server_config;
 mod sizes;
 mod valid_store;
 
+use kube::ResourceExt;
 use kvs_protocol::names::{EngineName, SyncMode};
 use kvs_resources::image::pull_policy;
 
 pub use checks::ValidationError;
-pub use valid_store::{ServerTls, ValidStore};
+pub use valid_store::{AccessOrigin, ServerTls, ValidStore};
 
 use checks::Checks;
 
-use crate::crd::{Archive, ConditionType, KvsStore, find_condition};
+use crate::crd::{Archive, AuthMode, ConditionType, KvsStore, find_condition};
 use crate::names;
 
 /// The settings that apply to every store.
@@ -81,12 +82,14 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         members,
         group: (members > 1 || spec.has_shards() || spec.archive.is_some()).then_some(members),
         is_founded: false,
+        has_data: false,
         was_ready: ready.is_some_and(|it| it.status == "True" && it.observed_generation == store.metadata.generation),
         warnings: warnings.into_iter().flatten().chain(of_sizes).collect(),
         image_pull_policy: pull_policy(&spec, &image),
         image,
         config,
         token_secret,
+        access: access_origin(store),
         tls,
         affinity,
         pod_overrides,
@@ -94,6 +97,17 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         namespace,
         spec,
     })
+}
+
+/// `default_token::decide` finds the stores that are left open.
+fn access_origin(store: &KvsStore) -> AccessOrigin {
+    let auth = store.spec.auth.as_ref();
+    let has_generated_token = auth.is_some_and(|auth| auth.mode == Some(AuthMode::Token) && auth.generates_token());
+    if has_generated_token && store.annotations().contains_key(names::DEFAULT_TOKEN) {
+        AccessOrigin::DefaultToken
+    } else {
+        AccessOrigin::User
+    }
 }
 
 #[cfg(test)]

@@ -85,12 +85,12 @@
 - {title: values that are too large, spec: {maxValueBytes: 67108865}, reject: maxValueBytes must be a quantity of 1 to 64Mi}
 - {title: a pipeline that is too small, spec: {limits: {pipelineBytes: 1Ki}}, reject: limits.pipelineBytes must be}
 - {title: no connections, spec: {limits: {connections: 0}}, reject: connections, by: schema}
-- {title: a class and a port of a load balancer, spec: {service: {type: LoadBalancer, loadBalancerClass: a.example/b, nodePort: 30400}}, accept: true}
+- {title: a class and a port of a load balancer, spec: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer, loadBalancerClass: a.example/b, nodePort: 30400}}, accept: true}
 - {title: a class without a load balancer, spec: {service: {loadBalancerClass: a.example/b}}, reject: service.loadBalancerClass needs}
 - {title: a node port of a ClusterIP Service, spec: {service: {nodePort: 30400}}, reject: service.nodePort needs}
 - {title: a store in place of a namespace, spec: {storage: {movedFromNamespace: a/orders}}, reject: movedFromNamespace, by: schema}
-- {title: an external Service, spec: {service: {type: LoadBalancer, annotations: {a.example/b: "true"}}}, accept: true}
-- {title: a NodePort Service, spec: {service: {type: NodePort}}, accept: true}
+- {title: an external Service, spec: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer, annotations: {a.example/b: "true"}}}, accept: true}
+- {title: a NodePort Service, spec: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: NodePort}}, accept: true}
 - {title: an unknown Service type, spec: {service: {type: ExternalName}}, reject: type, by: schema}
 - {title: logging, spec: {logging: {level: debug, format: json}}, accept: true}
 - {title: a level that does not exist, spec: {logging: {level: loud}}, reject: level, by: schema}
@@ -118,9 +118,10 @@
 - {title: empty authentication and TLS, spec: {auth: {}, tls: {}}, accept: true}
 - {title: a generated token, spec: {auth: {mode: Token, generateToken: true}}, accept: true}
 - {title: a generated token before it is required, spec: {auth: {mode: None, generateToken: true}}, accept: true}
-- title: a generated token beside a Secret
-  spec: {auth: {mode: Token, generateToken: true, tokenSecretRef: {name: t, key: token}}}
-  reject: auth must have either tokenSecretRef or generateToken
+- {title: a Secret over the default token, spec: {auth: {mode: Token, generateToken: true, tokenSecretRef: {name: t, key: token}}}, accept: true}
+- {title: a load balancer without a decision, spec: {service: {type: LoadBalancer}}, reject: so write both auth.mode and tls.mode}
+- {title: a node port without tls.mode, spec: {service: {type: NodePort}, auth: {mode: Token, generateToken: true}, tls: {}}, reject: "auth: {mode: None} admits everyone"}
+- {title: the restore of an undecided load balancer, spec: {service: {type: LoadBalancer}, bootstrap: {backupRef: {name: monday}}}, accept: true}
 - {title: one shard, spec: {shards: 1}, accept: true}
 - {title: the most shards, spec: {shards: 32, replicas: 3, desiredState: Hibernated}, accept: true}
 - {title: a cache, spec: {cache: {databases: [1, 15], prefixes: ["cache:", ":1:"]}}, accept: true}
@@ -194,7 +195,7 @@
   reject: each source in networkPolicy needs either ipBlock, or podSelector, namespaceSelector or both
 - {title: an unknown mode of the network policy, spec: {networkPolicy: {mode: Open}}, reject: mode, by: schema}
 - {title: a service with a port, spec: {service: {port: 4443, internalTrafficPolicy: Local}}, accept: true}
-- {title: a Service that preserves client addresses, spec: {service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}}, accept: true}
+- {title: a Service that preserves client addresses, spec: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}}, accept: true}
 - {title: a port that does not exist, spec: {service: {port: 65536}}, reject: port, by: schema}
 - title: an external traffic policy for a ClusterIP Service
   spec: {service: {externalTrafficPolicy: Local}}

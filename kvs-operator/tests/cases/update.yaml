@@ -43,7 +43,16 @@
 - {title: fewer replicas, before: {replicas: 5}, spec: {}, accept: true}
 - {title: another sync policy, before: {}, spec: {engineConfig: {syncPolicy: {mode: os}}}, accept: true}
 - {title: another image, before: {}, spec: {image: "kvs-server:2"}, accept: true}
-- {title: another service type, before: {service: {type: LoadBalancer}}, spec: {}, accept: true}
+- {title: a store becomes external, before: {}, spec: {service: {type: NodePort}}, reject: so write both auth.mode and tls.mode}
+- title: an external store loses its decision
+  before: {auth: {mode: None}, tls: {mode: Mutual, secretName: cert}, service: {type: NodePort}}
+  spec: {service: {type: NodePort}}
+  reject: so write both auth.mode and tls.mode
+- title: an undecided external store changes otherwise
+  before: {service: {type: NodePort}, bootstrap: {backupRef: {name: monday}}}
+  spec: {service: {type: NodePort}, replicas: 3}
+  accept: true
+- {title: another service type, before: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer}}, spec: {}, accept: true}
 - {title: a token is added, before: {}, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}
 - {title: the token is removed, before: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, spec: {}, accept: true}
 - {title: TLS is turned on, before: {}, spec: {tls: {mode: Server, secretName: s}}, accept: true}
@@ -54,7 +63,7 @@
   reject: tls needs exactly one of secretName
 - {title: another port, before: {service: {port: 4443}}, spec: {service: {port: 4444}}, accept: true}
 - title: the Service becomes ClusterIP, with words of an outer one
-  before: {service: {type: LoadBalancer, externalTrafficPolicy: Local}}
+  before: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer, externalTrafficPolicy: Local}}
   spec: {service: {externalTrafficPolicy: Local}}
   reject: service.externalTrafficPolicy needs service.type NodePort or LoadBalancer
 - {title: a rollout is paused, before: {}, spec: {update: {rollout: Paused}}, accept: true}

@@ -6,7 +6,7 @@ pub(crate) mod decisions;
 pub(crate) mod schema;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kvs_operator::crd::KvsStore;
+use kvs_operator::crd::{AuthMode, KvsStore};
 use kvs_operator::store::build::{ManagedKind, Manifest};
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, ValidStore, validate};
@@ -30,8 +30,19 @@ pub(crate) fn store(yaml: &str) -> KvsStore {
     store
 }
 
-/// The store `shop/orders` with this spec, given as one line of YAML.
+/// Like [`store_as_written`]. Unless the spec says otherwise, the store is open and starts without reading its archive,
+/// so that its first reconcile creates the objects of an ordinary store.
 pub(crate) fn store_with(spec: &str) -> KvsStore {
+    let mut store = store_as_written(spec);
+    store.spec.auth.get_or_insert_default().mode.get_or_insert(AuthMode::None);
+    if let Some(archive) = &mut store.spec.archive {
+        archive.restore_if_empty.get_or_insert(false);
+    }
+    store
+}
+
+/// The store `shop/orders` with this spec, given as one line of YAML.
+pub(crate) fn store_as_written(spec: &str) -> KvsStore {
     store(&format!("apiVersion: kvs.aryavarth.io/v1alpha1\nkind: KvsStore\nmetadata: {{name: orders}}\nspec: {spec}"))
 }
 

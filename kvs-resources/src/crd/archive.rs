@@ -33,8 +33,9 @@ pub struct Archive {
     ))]
     pub keep: Option<String>,
 
-    /// If true, a store without volumes first restores latest from this archive. It starts empty only if the archive is
-    /// empty, and otherwise waits and says why. spec.bootstrap takes precedence. Setting the field restarts no pod.
+    /// Whether a store without volumes first restores latest from this archive. Defaults to true. The store then starts
+    /// empty only if the archive is empty, and otherwise waits and says why. spec.bootstrap takes precedence. A change
+    /// restarts no pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_if_empty: Option<bool>,
 }

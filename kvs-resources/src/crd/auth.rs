@@ -12,14 +12,11 @@ use serde::{Deserialize, Serialize};
 ).message(
     "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it, or set auth.generateToken"
 ))]
-#[x_kube(validation = Rule::new("!has(self.tokenSecretRef) || !has(self.generateToken) || !self.generateToken").message(
-    "auth must have either tokenSecretRef or generateToken"
-))]
 pub struct Auth {
     /// None: every client that can reach the store can read and write all keys. Token: clients authenticate with a
     /// token.
-    #[serde(default)]
-    pub mode: AuthMode,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<AuthMode>,
 
     /// The Secret with the token, or with the server's list of tokens and their roles. The server reloads a changed
     /// Secret without a restart.
@@ -28,7 +25,7 @@ pub struct Auth {
 
     /// If true, the operator creates the Secret NAME-token with a random token, and with the keys token, url, host and
     /// port for applications. It does so in mode None too, so that applications can get the token before the store
-    /// requires it.
+    /// requires it. tokenSecretRef takes precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generate_token: Option<bool>,
 
@@ -39,11 +36,18 @@ pub struct Auth {
     pub extra_token_keys: Option<Vec<String>>,
 }
 
+impl Auth {
+    /// Whether the operator creates the token. A manifest with `tokenSecretRef` may be applied over the default.
+    #[must_use]
+    pub fn generates_token(&self) -> bool {
+        self.generate_token == Some(true) && self.token_secret_ref.is_none()
+    }
+}
+
 /// How clients authenticate.
-#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthMode {
     /// No authentication, unless spec.tls.mode is Mutual.
-    #[default]
     None,
     /// Clients authenticate with a token.
     Token,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kube::KubeSchema;
+use kube::core::Rule;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
     "service.nodePort needs service.type NodePort or LoadBalancer"
 ))]
 pub struct ServiceOptions {
-    /// Type of the Service.
+    /// Type of the Service. NodePort and LoadBalancer need auth.mode and tls.mode.
     #[serde(rename = "type", default)]
     pub service_type: ServiceType,
 
@@ -68,6 +69,24 @@ pub struct ServiceOptions {
     /// ipFamilyPolicy of the Service. Defaults to SingleStack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family_policy: Option<IpFamilyPolicy>,
+}
+
+/// The rule of the spec that a user decides on authentication and TLS before a store is reachable from outside. A store
+/// that has had its type without that decision keeps it. A restore may copy such a store, and gets a token by default.
+pub(super) fn external_rule() -> Rule {
+    let has_type = |spec: &str| format!("has({spec}.service) && has({spec}.service.type)");
+    let has_modes =
+        |spec: &str| format!("has({spec}.auth) && has({spec}.auth.mode) && has({spec}.tls) && has({spec}.tls.mode)");
+    let old = "oldSelf.value()";
+
+    let is_external = format!("{} && self.service.type != 'ClusterIP'", has_type("self"));
+    let was_undecided =
+        format!("{} && {old}.service.type == self.service.type && !({})", has_type(old), has_modes(old));
+    let is_exempt = format!("oldSelf.hasValue() ? {was_undecided} : has(self.bootstrap)");
+    Rule::new(format!("!({is_external}) || {} || ({is_exempt})", has_modes("self"))).optional_old_self(true).message(
+        "a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode; auth: \
+         {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted",
+    )
 }
 
 /// ipFamilyPolicy of the Service. Defaults to SingleStack.

@@ -78,6 +78,13 @@ impl Store {
         if spec["update"].get("minReadySeconds").is_none() {
             spec["update"]["minReadySeconds"] = 0.into();
         }
+        // The tests in defaults.rs and those of the documents leave these two to the operator.
+        if spec.get("auth").is_none() {
+            spec["auth"] = serde_json::json!({"mode": "None"});
+        }
+        if let Some(archive) = spec.get_mut("archive").and_then(Value::as_object_mut) {
+            archive.entry("restoreIfEmpty").or_insert(false.into());
+        }
         let manifest = serde_json::json!({
             "apiVersion": "kvs.aryavarth.io/v1alpha1",
             "kind": "KvsStore",

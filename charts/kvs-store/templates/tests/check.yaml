@@ -4,7 +4,16 @@
 {{- $auth := default dict .Values.auth }}
 {{- $secure := has (get $tls "mode") (list "Server" "Mutual") }}
 {{- $mutual := eq (default "" (get $tls "mode")) "Mutual" }}
-{{- $token := eq (default "" (get $auth "mode")) "Token" }}
+{{- /* Without auth.mode, a new store gets a generated token, and an existing one stays as it is. */}}
+{{- $authMode := get $auth "mode" }}
+{{- if not (or $authMode $mutual) }}
+{{- $live := dict }}
+{{- if .Release.IsUpgrade }}
+{{- $live = lookup "kvs.aryavarth.io/v1alpha1" "KvsStore" .Release.Namespace $name }}
+{{- end }}
+{{- $authMode = ternary "Token" (dig "spec" "auth" "mode" "None" $live) (empty $live) }}
+{{- end }}
+{{- $token := eq (toString $authMode) "Token" }}
 {{- $common := default dict .Values.commonMetadata }}
 {{- $fixed := ne (toString .Values.userIds) "Platform" }}
 {{- /* Without an fsGroup, the files of a Secret belong to root. */}}

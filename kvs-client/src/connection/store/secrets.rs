@@ -30,7 +30,7 @@ impl NamedSecrets {
         // cert-manager writes the certificate into a Secret whose name the operator chooses.
         let issued = tls.and_then(|tls| tls.issuer_ref.as_ref()).map(|_| names::tls_secret(owner));
         let certificate = tls.and_then(|tls| tls.secret_name.clone()).or(issued);
-        let auth = store.spec.auth.as_ref().filter(|auth| auth.mode == AuthMode::Token);
+        let auth = store.spec.auth.as_ref().filter(|auth| auth.mode == Some(AuthMode::Token));
         let token = auth.and_then(|auth| match &auth.token_secret_ref {
             Some(secret) => Some((secret.name.clone(), secret.key.clone())),
             None if auth.generate_token == Some(true) => {

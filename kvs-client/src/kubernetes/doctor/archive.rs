@@ -48,6 +48,6 @@ pub(super) fn name_restore(findings: &mut [Finding], store: &StoreObject, collec
     finding.next = format!("{} --in-place --until latest@{end}", id.plugin("restore"));
     if !store.spec.restores_if_empty() {
         finding.description +=
-            "; with spec.archive.restoreIfEmpty, a store without data restores its archive by itself";
+            "; unless spec.archive.restoreIfEmpty is false, a store without data restores its archive by itself";
     }
 }

@@ -13,8 +13,8 @@ use serde_json::{Map, Value, json};
 
 use super::plan::Plan;
 use crate::crd::{
-    Archive, Auth, BackupDirectory, Bootstrap, ConditionType, DesiredState, KvsStore, KvsStoreSpec, KvsStoreStatus,
-    ObjectStorage, Restored, RolloutMode, ShardOf, Storage, Tls, UpdateStrategy,
+    Archive, Auth, AuthMode, BackupDirectory, Bootstrap, ConditionType, DesiredState, KvsStore, KvsStoreSpec,
+    KvsStoreStatus, ObjectStorage, Restored, RolloutMode, ShardOf, Storage, Tls, UpdateStrategy,
 };
 use crate::names;
 use crate::problem::{Effect, Problem};
@@ -174,7 +174,7 @@ impl Owner<'_> {
         let least_size = if storage.is_exceeded_by(least_size) { &storage.size } else { least_size };
         let size = max_by_key(least_size, storage.size.as_str(), |size| Amount::parse(size).ok());
         let auth = |auth: &Auth| Auth {
-            mode: auth.mode,
+            mode: auth.mode.or(Some(AuthMode::None)),
             token_secret_ref: valid.token_secret.clone(),
             generate_token: None,
             extra_token_keys: None,

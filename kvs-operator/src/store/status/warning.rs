@@ -5,7 +5,8 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use kvs_resources::reasons;
 
-use crate::crd::{ConditionType, KvsStore, PodMonitorMode, ServiceType, Spread, Warning, find_condition};
+use super::access;
+use crate::crd::{Auth, ConditionType, KvsStore, PodMonitorMode, ServiceType, Spread, Warning, find_condition};
 use crate::names;
 use crate::runtime::condition::ConditionValue;
 use crate::runtime::reporter::Event;
@@ -15,7 +16,7 @@ use crate::store::hand_over::standby_name;
 use crate::store::observe::Observed;
 use crate::store::old_release;
 use crate::store::restore::BootstrapSource;
-use crate::store::validate::ValidStore;
+use crate::store::validate::{AccessOrigin, ValidStore};
 
 /// The reason and the text of each warning.
 pub(super) struct Warnings(Vec<(&'static str, String)>);
@@ -27,7 +28,7 @@ impl Warnings {
         conflicts: &[NameConflict],
         is_crd_outdated: bool,
     ) -> Self {
-        let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
+        let mut warnings: Vec<(&'static str, String)> = access::warnings(store, observed).collect();
         if let Some(release) = old_release::of_group(store, observed) {
             warnings.push((reasons::IMAGE_TOO_OLD, old_release::advice(store, &release)));
         }
@@ -95,21 +96,6 @@ impl Warnings {
     }
 }
 
-/// Warns if clients outside the cluster can reach the Service without authentication. `loadBalancerSourceRanges` does
-/// not suppress the warning, because it does not authenticate clients.
-fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
-    let is_authenticated = store.token_secret.is_some() || store.tls.as_ref().is_some_and(|tls| tls.is_mutual);
-    let service_type = store.spec.service.service_type;
-    (service_type != ServiceType::ClusterIp && !is_authenticated).then(|| {
-        let text = format!(
-            "spec.service.type {} makes the store reachable from outside of the cluster, and every client that reaches it can \
-             read and write all keys; set spec.auth, or spec.tls.mode: Mutual",
-            service_type.as_str()
-        );
-        (reasons::OPEN_TO_NETWORK, text)
-    })
-}
-
 /// Warns if a PVC has another class than the spec names, or is larger than the spec allows.
 fn other_volumes(store: &ValidStore, claims: &[PersistentVolumeClaim]) -> Option<(&'static str, String)> {
     let ValidStore { name, namespace, spec, .. } = store;
@@ -150,7 +136,7 @@ fn shared_majority(store: &ValidStore, pods: &[Pod]) -> Option<(&'static str, St
 
 /// Warns if the manifest would bring a lost store back with its first data, although it asks for the latest.
 fn outdated_bootstrap(store: &ValidStore, observed: &Observed) -> Option<(&'static str, String)> {
-    let has_both = store.spec.bootstrap.is_some() && store.spec.archive.as_ref()?.restore_if_empty == Some(true);
+    let has_both = store.spec.bootstrap.is_some() && store.spec.archive.as_ref()?.restore_if_empty != Some(false);
     let is_restored = matches!(observed.source, BootstrapSource::Restored(_)) && store.spec.shard_of.is_none();
     let text = "spec.bootstrap takes precedence over archive.restoreIfEmpty, so a lost store would not return with its \
                 latest data; the restore is complete, so remove spec.bootstrap";
@@ -159,8 +145,11 @@ fn outdated_bootstrap(store: &ValidStore, observed: &Observed) -> Option<(&'stat
 
 fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, String)> {
     let mut warnings = Vec::new();
-    // A spec that disables TLS by name has accepted the risk inside the cluster.
-    let is_accepted = store.spec.tls.is_some() && store.spec.service.service_type == ServiceType::ClusterIp;
+    // Inside the cluster, a spec that disables TLS by name has accepted the risk, and the default needs no warning. A
+    // further shard leaves the warning to its store.
+    let is_decided =
+        store.spec.tls.is_some() || store.access == AccessOrigin::DefaultToken || store.spec.shard_of.is_some();
+    let is_accepted = is_decided && store.spec.service.service_type == ServiceType::ClusterIp;
     if store.token_secret.is_some() && store.tls.is_none() && !is_accepted {
         let text = "clients send the token of spec.auth unencrypted; set spec.tls, or inside the cluster accept that with \
                     spec.tls.mode: Disabled";
@@ -172,7 +161,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
         warnings
             .push((if store.token_secret.is_some() { "TokenInTheClear" } else { "SpecMaySurprise" }, text.to_owned()));
     }
-    let generates_token = store.spec.auth.as_ref().is_some_and(|auth| auth.generate_token == Some(true));
+    let generates_token = store.spec.auth.as_ref().is_some_and(Auth::generates_token);
     if generates_token && standby_name(store, observed).is_some() {
         let text = "spec.auth.generateToken gives this standby another token than the running store has, so clients would \
                     be refused after a hand-over; use tokenSecretRef with the same token in both clusters";

@@ -97,7 +97,7 @@ impl Checks {
     }
 
     pub(super) fn token(&mut self, store: &str, auth: Option<&Auth>) -> Option<SecretKeyRef> {
-        let Auth { mode: AuthMode::Token, token_secret_ref, generate_token, .. } = auth? else { return None };
+        let Auth { mode: Some(AuthMode::Token), token_secret_ref, generate_token, .. } = auth? else { return None };
         if token_secret_ref.is_none() && *generate_token == Some(true) {
             return Some(SecretKeyRef { name: names::token_secret(store), key: GENERATED_TOKEN_KEY.to_owned() });
         }

@@ -15,7 +15,7 @@ use crate::quantity::Amount;
 
 /// Builds the configuration. `store` is `namespace/name`.
 ///
-/// `allow_unauthenticated` stays unset, because it defaults to true when `store` is set. Setting the field would
+/// `allow_unauthenticated` stays unset, because it defaults to true in a pod with `store`. Setting the field would
 /// restart all existing pods. For the same reason, the addresses are `0.0.0.0`: when `store` is set, the server then listens on IPv6 too, if its node has IPv6.
 pub(super) fn build(store: String, spec: &KvsStoreSpec, has_token: bool, tls: Option<&ServerTls>) -> ServerConfig {
     let EngineConfig { compaction_threshold, cache_capacity, sync_policy } =

@@ -34,6 +34,8 @@ pub struct ValidStore {
     pub group: Option<u8>,
     /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,
+    /// Whether a single server has served. It must then never start on an empty volume.
+    pub has_data: bool,
     /// Whether the status says that the store is ready with this spec, so that all of the spec is applied.
     pub was_ready: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may run an older image.
@@ -44,6 +46,8 @@ pub struct ValidStore {
     pub config: ServerConfig,
     /// The Secret that holds the token; `None` if clients need no token.
     pub token_secret: Option<SecretKeyRef>,
+    /// Who has decided which clients the store admits.
+    pub access: AccessOrigin,
     /// The certificate; `None` for plain TCP.
     pub tls: Option<ServerTls>,
     /// The affinity of the pods.
@@ -52,6 +56,17 @@ pub struct ValidStore {
     pub pod_overrides: PodOverrides,
     /// Settings that are valid but may surprise the user.
     pub warnings: Vec<String>,
+}
+
+/// Who has decided which clients a store admits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AccessOrigin {
+    /// The user, in the spec.
+    User,
+    /// The operator, which has given the new store a generated token.
+    DefaultToken,
+    /// Nobody: the store has never had a token, and its spec has no `auth.mode`.
+    LeftOpen,
 }
 
 /// The source of the server's certificate.

@@ -25,7 +25,7 @@ pub(super) async fn helm_waits_tests_and_hibernates(namespace: Namespace) -> Tes
     namespace.kubectl(["create", "quota", "cpu", "--hard=limits.cpu=4"]).succeed().await?;
 
     let values = json!({
-        "image": "", "auth": {}, "tls": {"mode": "Server", "secretName": "orders-tls"}, "maxValueBytes": "1Ki",
+        "image": "", "auth": {"mode": "None"}, "tls": {"mode": "Server", "secretName": "orders-tls"}, "maxValueBytes": "1Ki",
         "storage": {"size": 67_108_864, "storageClassName": ""}, "resources": {"requests": {"cpu": 0.05}, "limits": {"cpu": 0.5}},
         "service": {"type": "NodePort", "nodePort": 30_040}, "commonMetadata": {"labels": {"team": "shop"}},
     });
