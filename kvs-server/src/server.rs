@@ -24,7 +24,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
-use kvs_engine::{Backend, KvsEngine, Observer};
+use kvs_engine::{Backend, Observer};
 use kvs_protocol::config::{AWAIT_MEMBERS_VARIABLE, HAS_DATA_VARIABLE};
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Backend, KvStore, KvsEngine, Operation, Options};
+use kvs_engine::{Backend, KvStore, Operation, Options};
 use kvs_protocol::config::{LimitsConfig, ServerConfig};
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, Settings, Stop};

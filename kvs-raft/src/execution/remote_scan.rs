@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::future::select_ok;
 use kvs_engine::database::DATABASES;
-use kvs_engine::{Backend as _, Error, Kind, KvsEngine as _, Page, Result, Scan};
+use kvs_engine::{Backend as _, Error, Kind, Page, Result, Scan};
 
 use crate::base::platform;
 use crate::base::tasks::timeout;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use futures::Stream;
-use kvs_engine::{Backend as _, Complete, Completion, KvsEngine as _, Work};
+use kvs_engine::{Backend as _, Complete, Completion, Work};
 use serde_json::value::RawValue;
 
 use crate::base::lock::Lock as _;

@@ -9,9 +9,7 @@ use kvs_engine::collection::List;
 use kvs_engine::database::{PAGES, TRASH};
 use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
 use kvs_engine::head::has_journal;
-use kvs_engine::{
-    Action, Backend as _, Draft, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Limits, Operation, Outcome,
-};
+use kvs_engine::{Action, Backend as _, Draft, Error, Expected, Expiry, ExpiryCondition, Limits, Operation, Outcome};
 
 use super::bank::{ELEMENT_BYTES, Script};
 use super::rounds::{applied, number};

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use kvs_engine::{Backend, Complete, Completion, KvsEngine, Mutation, Operation, Outcome, Result, Work};
+use kvs_engine::{Backend, Complete, Completion, Mutation, Operation, Outcome, Result, Work};
 
 /// How long to wait for an expected event. The timeout can be long, because only a failing test reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
