@@ -10,10 +10,9 @@ spec:
   # The store survives the loss of any one member, and of its node.
   replicas: 3
   # Every write goes to a bucket outside the cluster, so that you can restore any second.
+  # After a lost namespace, this manifest brings the store back with its data.
   archive:
     keep: 7d
-    # After a lost namespace, this manifest brings the store back with its data.
-    restoreIfEmpty: true
     target:
       objectStorage:
         bucket: shop-backups

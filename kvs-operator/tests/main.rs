@@ -6,6 +6,7 @@ mod apply;
 mod backup;
 mod cases;
 mod crd_document;
+mod defaults;
 mod fitting_in;
 mod going_back;
 mod golden;

@@ -117,10 +117,9 @@ async fn write_token(cluster: &Cluster, store: &KvsStore, valid: &ValidStore) ->
     let written = cluster.objects::<KvsStore>(&valid.namespace).merge(&valid.name, &patch).await?;
     disown(cluster, &written).await?;
 
-    let note = format!(
-        "clients need the token in Secret {}; to admit every client, set auth: {{mode: None}}",
-        names::token_secret(&valid.name)
-    );
+    let own_secret = store.spec.auth.as_ref().and_then(|auth| auth.token_secret_ref.as_ref());
+    let secret = own_secret.map_or_else(|| names::token_secret(&valid.name), |own| own.name.clone());
+    let note = format!("clients need the token in Secret {secret}; to admit every client, set auth: {{mode: None}}");
     record(cluster, store, vec![Event::normal("TokenGenerated", note)]).await;
     Ok(Decision::Restart)
 }

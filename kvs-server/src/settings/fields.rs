@@ -86,7 +86,7 @@ pub const FIELDS: &[Field] = &[
         "maximum size of the changes and messages of one Redis command, transaction or script, 1048576 to 134217728 bytes",
     ).within(1 << 20, 128 << 20),
     fixed("maxScriptMs", "MS", "5000", "maximum time of a script, 100 to 60000 milliseconds; other writes wait meanwhile").within(100, 60_000),
-    fixed("journals", "BOOL", "true", "false makes busy collections log whole pages and long strings whole values, which is slower, but lets versions 0.4.0 to 0.8.0 open the data"),
+    fixed("journals", "BOOL", "true", "false makes busy collections log whole pages and long strings whole values, which is slower, but keeps the data in an older format"),
     fixed(
         "store",
         "NAMESPACE/NAME",

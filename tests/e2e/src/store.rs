@@ -78,7 +78,7 @@ impl Store {
         if spec["update"].get("minReadySeconds").is_none() {
             spec["update"]["minReadySeconds"] = 0.into();
         }
-        // The tests in defaults.rs and those of the documents leave these two to the operator.
+        // A test writes `null` to get the default of these two fields.
         if spec.get("auth").is_none() {
             spec["auth"] = serde_json::json!({"mode": "None"});
         }

@@ -24,11 +24,11 @@ const SPEC: &str = "{update: {strategy: OnDelete}, imagePullSecrets: [{name: reg
 
 /// Specs to apply in order. Each spec removes the fields that the previous spec set.
 const CHANGES: [&str; 6] = [
-    "{service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}, update: {strategy: OnDelete}}",
-    "{service: {type: NodePort, port: 4443}, podTemplate: {spec: {volumes: [{name: more, configMap: {name: more, optional: true}}]}}}",
+    "{service: {type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [10.0.0.0/8]}, tls: {mode: Disabled}, update: {strategy: OnDelete}}",
+    "{service: {type: NodePort, port: 4443}, tls: {mode: Disabled}, podTemplate: {spec: {volumes: [{name: more, configMap: {name: more, optional: true}}]}}}",
     "{podTemplate: {spec: {volumes: [{name: more, secret: {secretName: more, optional: true}}]}}, resources: {limits: {memory: 1Gi}}}",
     "{podTemplate: {spec: {volumes: [{name: more, emptyDir: {}}]}}, resources: {limits: {memory: 512Mi}}}",
-    "{service: {type: LoadBalancer}, update: {rollout: Paused, strategy: OnDelete}}",
+    "{service: {type: LoadBalancer}, tls: {mode: Disabled}, update: {rollout: Paused, strategy: OnDelete}}",
     "{}",
 ];
 

@@ -31,7 +31,7 @@ const BACKUP_VOLUME_MOUNT: &str = "podTemplate: {spec: {volumes: [{name: look, p
 const KEYS: u32 = 20;
 
 /// A backup reports any missing prerequisite, and starts as soon as all prerequisites exist. A new store can be
-/// restored from the backup, and does not depend on the backup afterwards. A recreated KvsBackup finds its old backup,
+/// restored from the backup, and does not depend on the backup afterwards. A recreated KvsBackup makes a new backup,
 /// and a store can also be restored from the directory alone. A damaged backup is refused, and the error names the
 /// backup. The test creates backups and restores both with kubectl-kvs and with manifests.
 pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
@@ -83,13 +83,10 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     copy.ready().await?;
     assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore must be kept");
 
-    // Recreate the KvsBackup, as a GitOps tool would. The operator must find the existing backup instead of backing up
-    // the changed store.
+    // A reused name gets a new backup, and leaves the earlier one as it is.
     back_up_orders(&namespace, "full", "").await?;
-    assert_eq!(
-        wait_for_backup_reason(&namespace, "full", "BackupFound").await?.data["status"]["sha256"],
-        status["sha256"]
-    );
+    let again = wait_for_backup_reason(&namespace, "full", "Complete").await?;
+    assert_ne!(again.data["status"]["sha256"], status["sha256"]);
     let direct = namespace.store("direct");
     let directory = json!({"persistentVolumeClaim": {"claimName": "backups", "path": status["path"]}});
     direct.apply(&format!("{{bootstrap: {directory}}}")).await?;

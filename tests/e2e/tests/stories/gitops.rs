@@ -1,4 +1,4 @@
-//! Tests one manifest for the first day and the worst: `archive.restoreIfEmpty`, also under the restrictions of a
+//! Tests one manifest for the first day and the worst: the default of `archive.restoreIfEmpty`, also under the restrictions of a
 //! company.
 
 use std::cell::RefCell;
@@ -158,7 +158,7 @@ pub(super) async fn unclear_archive(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "https").await?;
     server.create_secret(&namespace).await?;
     let storage = json!({"size": "256Mi", "retentionPolicy": {"whenDeleted": "Delete"}});
-    let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": server.object_storage()}});
+    let archive = json!({"restoreIfEmpty": null, "target": {"objectStorage": server.object_storage()}});
     let spec = json!({"archive": archive, "storage": storage});
     let store = namespace.store("orders");
     store.apply(&spec.to_string().replace("shop-backups", "shop-bakcups")).await?;
@@ -200,7 +200,7 @@ pub(super) async fn copy_waits(namespace: Namespace) -> TestResult {
     server.create_secret(&staging).await?;
     let storage =
         json!({"size": "256Mi", "movedFromNamespace": namespace.name, "retentionPolicy": {"whenDeleted": "Delete"}});
-    let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": server.object_storage()}});
+    let archive = json!({"restoreIfEmpty": null, "target": {"objectStorage": server.object_storage()}});
     let (copy, spec) = (staging.store("orders"), json!({"archive": archive, "storage": storage}).to_string());
     copy.apply(&spec).await?;
     until("the copy has seen the archive grow", STEP_LIMIT, async || {
@@ -230,7 +230,7 @@ pub(super) async fn copy_waits(namespace: Namespace) -> TestResult {
 /// A store with shards starts empty on its first day, and returns with the keys of all shards.
 pub(super) async fn shards_return(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "https").await?;
-    let archive = json!({"restoreIfEmpty": true, "target": {"objectStorage": server.object_storage()}});
+    let archive = json!({"restoreIfEmpty": null, "target": {"objectStorage": server.object_storage()}});
     let spec = json!({"shards": 2, "archive": archive, "storage": {"size": "256Mi"}}).to_string();
     let store = namespace.store("orders");
     server.create_secret(&namespace).await?;

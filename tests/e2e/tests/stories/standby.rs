@@ -173,6 +173,7 @@ impl Sites {
         let page = Page::read("docs/move.md")?
             .take_section(MOVE)?
             .with("{bucket: shop-archive, serviceAccountName: archive}", &self.bucket.object_storage().to_string())
+            .with("{mode: Token, tokenSecretRef: {name: orders-token, key: token}}", "{mode: None}")
             .with("replicas: 3", &format!("replicas: {}\n  storage: {{size: {}}}", self.replicas, self.size))
             .with("standby: west", &format!("standby: {}\n    fromStore: {}", self.name, self.from.full_name()));
         let Step::Manifest(manifest) = page.steps().remove(0) else { panic!("the section begins with a manifest") };

@@ -1,0 +1,114 @@
+//! Tests who can use a store whose spec does not say it, with an API server in memory.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+use serde_json::{Value, json};
+
+use crate::reconcile::{Fixture, SET, STORE, condition};
+use crate::support::store_as_written;
+
+const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
+const TOKEN_SECRET: &str = "/api/v1/namespaces/shop/secrets/orders-token";
+
+impl Fixture {
+    fn as_written(spec: &str) -> Self {
+        let fixture = Self::new("{}");
+        fixture.server.put(STORE, json!(store_as_written(spec)));
+        fixture
+    }
+
+    /// A new store beside the volume of a deleted one.
+    fn with_former_volume() -> Self {
+        let fixture = Self::as_written("{}");
+        fixture.server.put(CLAIM, json!({"metadata": {"name": "data-orders-0"}}));
+        fixture
+    }
+
+    fn auth(&self) -> Value {
+        self.server.get(STORE).unwrap()["spec"]["auth"].take()
+    }
+
+    fn warns_of_open_access(&self) -> bool {
+        self.server.get(STORE).unwrap()["status"]["warnings"].to_string().contains("NoAuthentication")
+    }
+
+    fn assert_refusal_names_the_way_out(&self) {
+        let accepted = condition(&self.server, STORE, "SpecAccepted");
+        assert_eq!(accepted["status"], "False");
+        assert!(accepted["message"].as_str().unwrap().contains("auth: {mode: None}"), "{accepted}");
+    }
+}
+
+fn generated_token() -> Value {
+    json!({"mode": "Token", "generateToken": true})
+}
+
+#[tokio::test]
+async fn a_new_store_gets_a_token_before_it_gets_pods() {
+    for spec in ["{}", "{replicas: 3}", "{auth: {}}", "{tls: {mode: Server, secretName: tls}}"] {
+        let fixture = Fixture::as_written(spec);
+        fixture.reconcile().await.unwrap();
+
+        assert_eq!(fixture.auth(), generated_token(), "{spec}");
+        assert!(fixture.server.get(SET).is_none(), "{spec}");
+    }
+}
+
+#[tokio::test]
+async fn a_spec_that_names_its_clients_is_not_changed() {
+    for spec in ["{auth: {mode: None}}", "{tls: {mode: Mutual, secretName: tls}}"] {
+        let fixture = Fixture::as_written(spec);
+        let written = fixture.auth();
+        fixture.reconcile().await.unwrap();
+
+        assert_eq!(fixture.auth(), written, "{spec}");
+        assert!(fixture.server.get(SET).is_some() && !fixture.warns_of_open_access(), "{spec}");
+    }
+}
+
+#[tokio::test]
+async fn an_open_store_stays_open_with_a_warning_even_without_its_stateful_set() {
+    let fixture = Fixture::ready("{}").await;
+    let template = fixture.template();
+    fixture.change("auth", Value::Null);
+    fixture.reconcile().await.unwrap();
+    assert!(fixture.auth().is_null() && fixture.warns_of_open_access());
+    assert_eq!(fixture.template(), template);
+
+    fixture.server.remove(SET);
+    fixture.server.remove("/api/v1/namespaces/shop/pods/orders-0");
+    fixture.reconcile().await.unwrap();
+    assert!(fixture.auth().is_null() && fixture.warns_of_open_access());
+}
+
+#[tokio::test]
+async fn a_removed_auth_does_not_open_a_store() {
+    let fixture = Fixture::new("{auth: {mode: Token, generateToken: true}}");
+    fixture.reconcile().await.unwrap();
+    let template = fixture.template();
+
+    fixture.change("auth", Value::Null);
+    fixture.reconcile().await.unwrap();
+    fixture.assert_refusal_names_the_way_out();
+    assert_eq!(fixture.template(), template);
+}
+
+#[tokio::test]
+async fn former_volumes_get_a_token_only_if_its_secret_is_left() {
+    let open = Fixture::with_former_volume();
+    open.reconcile().await.unwrap();
+    assert!(open.auth().is_null() && open.warns_of_open_access());
+
+    let protected = Fixture::with_former_volume();
+    protected.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}}));
+    protected.reconcile().await.unwrap();
+    assert_eq!(protected.auth(), generated_token());
+}
+
+#[tokio::test]
+async fn a_standby_gets_no_token_of_its_own() {
+    let fixture = Fixture::as_written("{bootstrap: {standby: west, objectStorage: {bucket: shop}}}");
+    fixture.reconcile().await.unwrap();
+
+    fixture.assert_refusal_names_the_way_out();
+    assert!(fixture.auth().is_null() && fixture.server.get(SET).is_none());
+}
