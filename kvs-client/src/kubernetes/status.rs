@@ -1,20 +1,23 @@
 //! Runs `status`, which prints the state of a store as the operator reports it, and suggests the next command.
+//!
+//! Invariant: a member or a store is shown as ready only if its pods agree, because a stopped operator leaves its last
+//! status behind.
 
 use kvs_resources::crd::{ConditionType, MemberRole};
-use kvs_resources::reasons;
-use serde_json::json;
+use kvs_resources::{names, reasons};
+use serde_json::{Value, json};
 
 use super::doctor::from_status;
 use super::{in_place, shards, standby};
-use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, Condition, StoreObject};
+use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::{Cluster, Condition, StoreObject, is_pod_ready, name_of};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, print_info};
 
 /// Reads the store and prints its status. This needs only the permission `get` on the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
-    print(&cluster.store(&id.name).await?, id, output)
+    print(&compare_with_pods(cluster, cluster.store(&id.name).await?).await?, id, output)
 }
 
 /// Prints the status of each store in the namespace. This needs the permission `list` on stores.
@@ -23,9 +26,71 @@ pub(super) async fn run_all(cluster: &Cluster, output: Output) -> Result<(), Err
     if stores.is_empty() {
         print_info(&format!("the namespace {namespace} has no KvsStores; --namespace names another one"));
     }
-    stores.iter().try_for_each(|store| {
-        print(store, &StoreName { namespace: namespace.clone(), name: store.name().to_owned() }, output)
-    })
+
+    for store in stores {
+        let id = StoreName { namespace: namespace.clone(), name: store.name().to_owned() };
+        print(&compare_with_pods(cluster, store).await?, &id, output)?;
+    }
+    Ok(())
+}
+
+/// Corrects the status of a store by its pods, if the user may list them.
+async fn compare_with_pods(cluster: &Cluster, store: StoreObject) -> Result<StoreObject, Error> {
+    let selector = match store.spec.shards {
+        Some(2..) => format!("{}={}", names::SHARD_OF, store.name()),
+        _ => store.selector(),
+    };
+    match cluster.pods(&selector).await {
+        Ok(pods) => Ok(corrected(store, &pods)),
+        Err(error @ ClusterError::Forbidden { .. }) => {
+            print_info(&format!("the status is not compared with the pods, and may be outdated: {error}"));
+            Ok(store)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The store without the claims of its status that `pods` contradict.
+fn corrected(store: StoreObject, pods: &[Value]) -> StoreObject {
+    let mut lost = pods_reported_ready(&store);
+    lost.retain(|name| !pods.iter().any(|pod| name_of(pod) == name && is_pod_ready(pod)));
+    if lost.is_empty() {
+        return store;
+    }
+
+    let mut object = store.json().clone();
+    for member in object["status"]["members"].as_array_mut().into_iter().flatten() {
+        if lost.iter().any(|name| member["name"] == *name) {
+            member["ready"] = false.into();
+        }
+    }
+
+    let message = format!(
+        "the operator has not reported that these pods are not ready: {} (is kvs-operator running?)",
+        lost.join(", ")
+    );
+    for condition in object["status"]["conditions"].as_array_mut().into_iter().flatten() {
+        let is_about_pods = condition["type"] == "Ready" || condition["type"] == "Available";
+        if is_about_pods && condition["status"] == "True" {
+            condition["status"] = "Unknown".into();
+            condition["reason"] = "StatusOutdated".into();
+            condition["message"] = message.clone().into();
+        }
+    }
+    StoreObject::new(object)
+}
+
+/// The pods that are ready by the status. In a ready store, each further shard has as many as shard 0.
+fn pods_reported_ready(store: &StoreObject) -> Vec<String> {
+    let members = store.status.members.iter().filter(|member| member.ready);
+    let mut pods: Vec<String> = members.map(|member| member.name.clone()).collect();
+
+    let count = pods.len();
+    let shards = store.spec.shards.filter(|_| store.ready().is_ok()).unwrap_or(1);
+    for shard in (1..shards).map(|number| names::shard(store.name(), number)) {
+        pods.extend((0..names::MOST_MEMBERS).take(count).map(|ordinal| names::member(&shard, ordinal)));
+    }
+    pods
 }
 
 fn print(store: &StoreObject, id: &StoreName, output: Output) -> Result<(), Error> {
@@ -115,6 +180,25 @@ mod tests {
             let text = text(&store, &"shop/orders".parse().unwrap());
             assert!(text.contains(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn status_does_not_repeat_a_ready_that_the_pods_contradict() {
+        let ready = json!({"type": "Ready", "status": "True", "reason": "AllMembersReady", "message": "1/1", "observedGeneration": 1});
+        let store = StoreObject::example(json!({
+            "metadata": {"name": "orders", "generation": 1},
+            "spec": {"shards": 2},
+            "status": {"members": [{"name": "orders-0", "ready": true}], "conditions": [ready]},
+        }));
+        let pod = |name, ready| json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}});
+        let shown = |pods: &[Value]| text(&corrected(store.clone(), pods), &"shop/orders".parse().unwrap());
+        assert!(shown(&[pod("orders-0", "True"), pod("orders-s1-0", "True")]).starts_with("shop/orders: Ready"));
+
+        let unready = shown(&[pod("orders-0", "False"), pod("orders-s1-0", "True")]);
+        let parts =
+            ["shop/orders: not Ready, StatusOutdated", "member   orders-0 not ready", "next: kubectl kvs doctor"];
+        assert!(parts.iter().all(|part| unready.contains(part)), "{unready}");
+        assert!(shown(&[pod("orders-0", "True")]).contains("are not ready: orders-s1-0 ("));
     }
 
     #[test]

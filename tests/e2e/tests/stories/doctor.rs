@@ -212,6 +212,11 @@ pub(super) async fn reports_operator_faults(namespace: Namespace) -> TestResult 
 
     let outcome = async {
         wait_for_first_finding(&store, "OperatorDown").await?;
+        namespace.kubectl(["scale", "statefulset/orders", "--replicas=0"]).succeed().await?;
+        namespace.kubectl(["wait", "--for=delete", "pod/orders-0"]).limit(READY_LIMIT).succeed().await?;
+        let status = plugin(&store, "status", &["orders"]).succeed().await?;
+        assert!(status.contains("orders: not Ready, StatusOutdated"), "{status}");
+
         let orphan = namespace.store("orphan");
         orphan.apply("{}").await?;
         wait_for_first_finding(&orphan, "OperatorDown").await?;
