@@ -1200,7 +1200,7 @@ spec:
                     type: integer
                 type: object
               resources:
-                description: Resource requests and limits of the server container.
+                description: Resource requests and limits of the server container. A memory limit must be at least 32Mi.
                 properties:
                   limits:
                     additionalProperties:

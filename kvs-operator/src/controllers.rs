@@ -3,15 +3,18 @@
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use futures::future::{self, Either};
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, future};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{ApiResource, ListParams};
+use kube::api::{ApiResource, DynamicObject, ListParams, PartialObjectMeta};
 use kube::runtime::Controller;
 use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::watcher::Event;
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::watch;
 
@@ -27,6 +30,7 @@ use crate::runtime::watches::Watches;
 use crate::store::StoreReconciler;
 use crate::store::build::ManagedKind;
 use crate::store::member_poller::MemberPoller;
+use crate::store::memory::Memory;
 use crate::store::observe::Observer;
 use crate::store::validate::Settings;
 use crate::telemetry::metrics::Metrics;
@@ -51,35 +55,21 @@ pub(crate) async fn run(
     metrics.count_stores_of(stores.clone());
     metrics.count_backups_of(backups.clone(), schedules.clone());
 
-    // Keep Certificate and PodMonitor first. The `Observer` below uses the first two watches to detect whether the
-    // cluster has these optional kinds.
-    let kinds = [
-        ManagedKind::Certificate.resource(),
-        ManagedKind::PodMonitor.resource(),
-        ManagedKind::ServiceAccount.resource(),
-        ManagedKind::ConfigMap.resource(),
-        ManagedKind::Service.resource(),
-        ManagedKind::NetworkPolicy.resource(),
-        ManagedKind::PodDisruptionBudget.resource(),
-        ManagedKind::StatefulSet.resource(),
-        ApiResource::erase::<Pod>(&()),
-        ApiResource::erase::<PersistentVolumeClaim>(&()),
-        // The shards of a store.
-        ApiResource::erase::<KvsStore>(&()),
-    ];
     let (poller, member_changes) = MemberPoller::new();
     let poller = Arc::new(poller);
+    let memory = Arc::new(Memory::default());
+    let (mut listed, triggers): (Vec<_>, Vec<_>) = watches_of_stores(&watches, &stores, &memory).into_iter().unzip();
     let mut of_stores = Controller::for_stream(store_stream, stores.clone()).reconcile_on(member_changes);
-    let mut listed = Vec::new();
-    for kind in &kinds {
-        let (is_listed, triggers) = watches.owners_of(kind, &[names::INSTANCE, names::STORE], stores.clone());
-        of_stores = of_stores.reconcile_on(triggers);
-        listed.push(is_listed);
+    for trigger in triggers {
+        of_stores = of_stores.reconcile_on(trigger);
     }
-    let (jobs_listed, triggers) = watches.owners_of(&ApiResource::erase::<Job>(&()), &[names::BACKUP], backups.clone());
+
+    let job_kind = ApiResource::erase::<Job>(&());
+    let (jobs_listed, triggers) = watches.owners_of(&job_kind, &[names::BACKUP], backups.clone(), any_change);
     let of_backups = Controller::for_stream(backup_stream, backups.clone()).reconcile_on(triggers);
     let backup_kind = ApiResource::erase::<KvsBackup>(&());
-    let (scheduled_listed, triggers) = watches.owners_of(&backup_kind, &[names::BACKUP_SCHEDULE], schedules.clone());
+    let (scheduled_listed, triggers) =
+        watches.owners_of(&backup_kind, &[names::BACKUP_SCHEDULE], schedules.clone(), any_change);
     let of_schedules = Controller::for_stream(schedule_stream, schedules.clone()).reconcile_on(triggers);
 
     let store_reconciler = StoreReconciler {
@@ -87,6 +77,7 @@ pub(crate) async fn run(
         observer: Observer {
             cluster: cluster.clone(),
             poller: Arc::clone(&poller),
+            memory: Arc::clone(&memory),
             certificates: listed[0].clone(),
             pod_monitors: listed[1].clone(),
         },
@@ -117,14 +108,57 @@ pub(crate) async fn run(
             if let Err(error) = relabel_claims(&cluster, watch_namespace.as_deref(), &stores).await {
                 tracing::warn!(%error, "can't relabel the PVCs of deleted stores");
             }
-            future::join(poller.run(stores), poller.watch_secrets(&cluster)).await;
+            poller.run(stores.clone()).await;
         }
     };
     // The watches make progress only while the controllers are polled.
-    futures::pin_mut!(startup, reconciles);
-    if let Either::Left(((), reconciles)) = future::select(startup, reconciles).await {
-        reconciles.await;
+    let upkeep = future::join(startup, memory.sweep(&stores));
+    future::select(pin!(upkeep), pin!(reconciles)).await;
+}
+
+/// A watch that triggers the reconciles of stores, and whether the cluster has its kind.
+type StoreWatch = (watch::Receiver<Option<bool>>, BoxStream<'static, ObjectRef<KvsStore>>);
+
+/// Starts the watches of all objects of stores. Those of Certificate and PodMonitor come first, because the `Observer`
+/// detects by them whether the cluster has these optional kinds.
+fn watches_of_stores(watches: &Watches, stores: &Store<KvsStore>, memory: &Arc<Memory>) -> Vec<StoreWatch> {
+    const LABELS: &[&str] = &[names::INSTANCE, names::STORE];
+    let mut all = Vec::new();
+
+    for kind in [
+        ManagedKind::Certificate,
+        ManagedKind::PodMonitor,
+        ManagedKind::ServiceAccount,
+        ManagedKind::ConfigMap,
+        ManagedKind::Service,
+        ManagedKind::NetworkPolicy,
+        ManagedKind::PodDisruptionBudget,
+    ] {
+        let memory = Arc::clone(memory);
+        let note = move |event: &Event<PartialObjectMeta>| memory.checked.note(kind.as_str(), event);
+        let (is_listed, triggers) = watches.owners_of(&kind.resource(), LABELS, stores.clone(), note);
+        all.push((is_listed, triggers.boxed()));
     }
+
+    // The KvsStores are the shards of a store.
+    let claims = ApiResource::erase::<PersistentVolumeClaim>(&());
+    for kind in [ManagedKind::StatefulSet.resource(), claims, ApiResource::erase::<KvsStore>(&())] {
+        let (is_listed, triggers) = watches.owners_of(&kind, LABELS, stores.clone(), any_change);
+        all.push((is_listed, triggers.boxed()));
+    }
+
+    let memory = Arc::clone(memory);
+    let note = move |event: &Event<DynamicObject>| {
+        memory.evictions.note(event);
+        true
+    };
+    let (is_listed, triggers) = watches.owners_of(&ApiResource::erase::<Pod>(&()), LABELS, stores.clone(), note);
+    all.push((is_listed, triggers.boxed()));
+    all
+}
+
+fn any_change(_event: &Event<PartialObjectMeta>) -> bool {
+    true
 }
 
 /// Replaces the label `names::INSTANCE` with `names::STORE` on the PVCs of deleted stores. Otherwise, Argo CD would

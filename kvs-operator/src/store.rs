@@ -12,9 +12,11 @@ pub mod apply;
 mod archive;
 pub(crate) mod bucket;
 pub mod build;
+pub mod checked;
 mod claim_metadata;
 pub(crate) mod client_pod;
 mod collect;
+pub mod eviction;
 pub mod evidence;
 mod fallback;
 #[cfg(test)]
@@ -28,11 +30,14 @@ mod in_place;
 pub mod member_poller;
 pub mod members;
 mod members_secret;
+pub mod memory;
+mod memory_limit;
 pub mod observe;
 mod observed;
 mod old_release;
 mod part;
 mod pod_overrides;
+mod pod_warnings;
 mod probation;
 mod quota;
 pub mod restarts;
@@ -66,7 +71,7 @@ use shards::{Shards, Summary};
 use status::{Features, Report, StatusInput, change_events};
 use validate::{Settings, ValidStore, ValidationError, validate};
 
-use crate::crd::{KvsStore, KvsStoreStatus};
+use crate::crd::{ConditionType, KvsStore, KvsStoreStatus, find_condition};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
@@ -110,7 +115,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let restore = in_place::of(store);
         let store = &*in_place::apply_to(store, restore.as_ref());
 
-        let mut pass = match validate(store, &self.settings) {
+        let mut pass = match self.validate(store).await? {
             Ok(valid) => {
                 // The futures are boxed, because an unoptimized build has several copies of each on the stack.
                 let prepared = Box::pin(self.prepare(store, valid)).await?;
@@ -124,15 +129,17 @@ impl Reconcile<KvsStore> for StoreReconciler {
             },
         };
         // If the failure may be temporary, retry before reporting it in the status.
-        if let Some(error) = pass.outcome.failure.take_if(|error| !error.is_reportable(failures)) {
-            return Err(error);
+        for failure in [&mut pass.outcome.failure, &mut pass.outcome.check_failure] {
+            if let Some(error) = failure.take_if(|error| !error.is_reportable(failures)) {
+                return Err(error);
+            }
         }
 
         let report = self.report(store, &pass);
         self.write_status(store, &report.status).await?;
+        let next = next_reconcile(&pass, &report);
         record(&self.cluster, store, report.events).await;
 
-        let next = next_reconcile(&pass, report.is_progressing);
         if let Some(error) = pass.outcome.failure.or(pass.outcome.growth_failure) {
             return Err(error);
         }
@@ -143,6 +150,14 @@ impl Reconcile<KvsStore> for StoreReconciler {
 }
 
 impl StoreReconciler {
+    /// Validates the spec, and a change of its memory limit.
+    async fn validate(&self, store: &KvsStore) -> Result<Result<ValidStore, Vec<ValidationError>>, Error> {
+        match validate(store, &self.settings) {
+            Ok(valid) => Ok(memory_limit::check(&self.cluster, store, valid).await?.map_err(|error| vec![error])),
+            refused => Ok(refused),
+        }
+    }
+
     /// Creates the Secrets of the token and of the shards, and observes the store.
     async fn prepare(&self, store: &KvsStore, mut valid: ValidStore) -> Result<Prepared, Error> {
         let Self { cluster, observer, .. } = self;
@@ -171,7 +186,7 @@ impl StoreReconciler {
         let Prepared { valid, observed, shards, token_secret, shards_secret } = prepared;
 
         let Applied { mut objects, mut outcome } = match shards_secret {
-            Ok(()) => Box::pin(apply(&self.cluster, &valid, &observed)).await,
+            Ok(()) => Box::pin(apply(&self.cluster, &self.observer.memory.checked, &valid, &observed)).await,
             Err(error) => {
                 Applied { objects: observed.clone(), outcome: Outcome { failure: Some(error), ..Outcome::default() } }
             }
@@ -226,7 +241,7 @@ impl StoreReconciler {
         let mut restorable = archive::Restorable::default();
         if !outcome.is_blocked() {
             let has_pods = shards.has_pods || !observed.pods.is_empty();
-            let (archiving, range) = Box::pin(archive::reconcile(cluster, store, valid, observed, has_pods)).await?;
+            let (archiving, range) = Box::pin(archive::reconcile(observer, store, valid, observed, has_pods)).await?;
             parts.push(archiving);
             restorable = range;
             parts.push(tokens::reconcile(observer, store, valid, observed).await?);
@@ -273,8 +288,11 @@ impl StoreReconciler {
     }
 }
 
-/// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(pass: &Pass, is_progressing: bool) -> Duration {
+/// The time until the next reconcile if no watch triggers it earlier. The jitter shortens it by a quarter on average.
+fn next_reconcile(pass: &Pass, report: &Report) -> Duration {
+    let is_progressing = report.is_progressing;
+    let is_degraded =
+        find_condition(&report.status.conditions, ConditionType::Degraded).is_some_and(|it| it.status == "True");
     let Pass { validation, observed, outcome, features: Features { shards, parts, .. } } = pass;
     let evidence = &observed.evidence;
     let valid = validation.as_ref().ok();
@@ -285,18 +303,24 @@ fn next_reconcile(pass: &Pass, is_progressing: bool) -> Duration {
         || shards.fault.is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
 
-    let own = Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
+    let is_rolling_out = has_several && is_progressing;
+    let is_advancing = is_rolling_out && !is_degraded;
+
+    let own = Duration::from_secs(if outcome.waits_for_former_store() || is_advancing {
         // Poll, because no watch reports the members' replication progress.
         2
     } else if waits {
         // Poll, because no watch reports changes to a store's Secrets or source backup.
         RETRY.as_secs()
-    } else if outcome.is_blocked() {
-        // Poll the conflicting object, because the watches cover only objects with the operator's label.
+    } else if is_rolling_out {
+        // A stopped rollout usually waits for a user.
+        15
+    } else if outcome.is_blocked() || outcome.check_failure.is_some() {
+        // No watch reports an object without the operator's label, or that a webhook has returned.
         30
     } else if has_secrets || has_several {
         // Read the Secrets again, because the status shows when the certificate expires, or that a Secret was deleted.
-        120
+        160
     } else {
         3600
     });

@@ -189,18 +189,20 @@ async fn a_rejected_config_map_blocks_the_stateful_set_but_a_rejected_service_do
     assert!(failure.is_refusal() && !failure.is_invalid());
     assert!(failure.to_string().starts_with("applying ConfigMap shop/orders-config: "), "{failure}");
     fixture.server.refuse(|call| call.object.starts_with("services").then_some(403));
-    let outcome = fixture.apply("{}").await;
+    let outcome = fixture.apply("{service: {port: 6379}}").await;
     assert!(outcome.failure.unwrap().is_refusal() && fixture.server.get(SET).is_some());
 }
 
 #[tokio::test]
-async fn the_config_map_is_unchanged_if_the_stateful_set_is_rejected() {
+async fn the_configuration_of_the_live_template_stays_if_the_stateful_set_is_rejected() {
     let mut fixture = Fixture::applied("{}").await;
-    let before = fixture.server.get(CONFIG);
+    let before = fixture.server.get(CONFIG).unwrap()["data"].take();
     fixture.server.refuse(|call| call.object.starts_with("statefulsets").then_some(422));
     let outcome = fixture.apply("{threadPool: {strategy: rayon}}").await;
     assert!(outcome.failure.unwrap().is_invalid());
-    assert_eq!(fixture.server.get(CONFIG), before);
+
+    let (key, text) = before.as_object().unwrap().iter().next().unwrap();
+    assert_eq!(fixture.server.get(CONFIG).unwrap()["data"][key], *text);
 }
 
 #[tokio::test]

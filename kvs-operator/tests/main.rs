@@ -4,6 +4,7 @@
 mod access;
 mod apply;
 mod backup;
+mod bad_changes;
 mod cases;
 mod crd_document;
 mod fitting_in;
@@ -15,6 +16,7 @@ mod pods;
 mod previous;
 mod reconcile;
 mod reconcile_backups;
+mod requests;
 mod restore;
 mod secrecy;
 mod shards;

@@ -60,6 +60,9 @@ fn a_store_gets_the_new_defaults_with_its_next_restart() {
         store.spec.scheduling.priority_class_name = Some("higher".into());
 
         let restarted = reconcile(&store, &upgraded);
+        assert!(
+            template(&restarted).contains("path: config.yaml") || template(&restarted).contains("path: shard.yaml")
+        );
         assert_eq!(template(&restarted).contains("kvs-server:next"), store.spec.image.is_none());
         assert_eq!(template(&reconcile(&store, &restarted)), template(&restarted), "the pods restart only once");
     }

@@ -310,7 +310,7 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Archive>,
 
-    /// Resource requests and limits of the server container.
+    /// Resource requests and limits of the server container. A memory limit must be at least 32Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 

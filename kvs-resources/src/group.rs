@@ -119,7 +119,7 @@ impl View {
     }
 
     /// Whether the member does not vote: it is new, or it has lost its data.
-    pub(crate) fn is_learner(&self) -> bool {
+    pub fn is_learner(&self) -> bool {
         self.role == Role::Learner
     }
 

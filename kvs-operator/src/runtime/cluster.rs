@@ -1,7 +1,7 @@
 //! Reads and writes objects in the API server on behalf of the reconcilers.
 //!
 //! Invariants: each call has a time limit. Each write is counted in the metrics, except for dry runs. Reads and applies
-//! are retried after a transient failure, so that one failed call does not repeat a whole reconcile of about 20 calls.
+//! are retried after a transient failure, so that one failed call does not repeat a whole reconcile.
 
 use std::fmt::Debug;
 use std::sync::Arc;

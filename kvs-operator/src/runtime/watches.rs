@@ -8,15 +8,15 @@
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt, future, stream};
-use kube::api::{ApiResource, PartialObjectMeta};
-use kube::core::DeserializeGuard;
+use kube::api::ApiResource;
+use kube::core::{DeserializeGuard, DynamicResourceScope};
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
 use kvs_protocol::secrets::without_input;
 use tokio::sync::watch;
 
-use super::cluster::Namespaced;
+use super::cluster::{Namespaced, Object};
 use crate::names;
 use crate::redaction::redact;
 use crate::telemetry::metrics::Metrics;
@@ -68,15 +68,24 @@ impl Watches {
     ///
     /// The cluster may lack this kind. The returned receiver reports whether the kind exists. Its value is `None` until
     /// the API server has responded.
-    pub(crate) fn owners_of<O: Namespaced>(
+    ///
+    /// `K` is `PartialObjectMeta` if the metadata is enough. `note` gets each event first, and returns whether the event
+    /// needs a reconcile.
+    pub(crate) fn owners_of<O, K, F>(
         &self,
         kind: &ApiResource,
         labels: &'static [&'static str],
         owners: Store<O>,
-    ) -> (watch::Receiver<Option<bool>>, impl Stream<Item = ObjectRef<O>> + Send + 'static) {
+        note: F,
+    ) -> (watch::Receiver<Option<bool>>, impl Stream<Item = ObjectRef<O>> + Send + 'static + use<O, K, F>)
+    where
+        O: Namespaced,
+        K: Object + Resource<DynamicType = ApiResource, Scope = DynamicResourceScope>,
+        F: Fn(&watcher::Event<K>) -> bool + Send + 'static,
+    {
         use watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
         let (report_exists, kind_exists) = watch::channel(None);
-        let api: Api<PartialObjectMeta> = match &self.namespace {
+        let api: Api<K> = match &self.namespace {
             Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, kind),
             None => Api::all_with(self.client.clone(), kind),
         };
@@ -88,6 +97,7 @@ impl Watches {
             };
             report_exists.send_if_modified(|known| exists.is_some() && std::mem::replace(known, exists) != exists);
             stream::iter(match event {
+                Ok(event) if !note(&event) => Vec::new(),
                 Ok(Apply(object) | InitApply(object) | Delete(object)) => owners_in(&object, labels),
                 Ok(InitDone) => owners.state().iter().map(|owner| ObjectRef::from_obj(owner.as_ref())).collect(),
                 Ok(Init) | Err(_) => Vec::new(),

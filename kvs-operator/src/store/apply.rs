@@ -7,8 +7,8 @@
 //! * An object that does not belong to the store is never changed.
 //! * A manifest with the PVC template of a StatefulSet never creates the next one, which needs that of the spec.
 //! * Pods are created and replaced only if their Secrets are usable.
-//! * The configuration changes only if the API server accepts the corresponding pod template. Otherwise a restarted pod
-//!   would read the new configuration with the old template.
+//! * An object that `Checked` has found unchanged costs no request. Any other object is read before it is written.
+//! * A failed dry run of an unchanged manifest stops nothing, because the object may need no write.
 
 mod field_managers;
 mod object;
@@ -22,6 +22,7 @@ use kube::api::DynamicObject;
 pub use outcome::{Change, How, NameConflict, Outcome, Owner};
 
 use super::build::{ManagedKind, Manifest, build, is_change_refused};
+use super::checked::{Checked, Wanted};
 use super::observe::Observed;
 use super::restarts::next_restart;
 use super::validate::ValidStore;
@@ -31,7 +32,7 @@ use crate::crd::RolloutMode;
 use crate::error::Error;
 use crate::names;
 use crate::problem::Effect;
-use crate::runtime::cluster::{Cluster, Mode, Objects};
+use crate::runtime::cluster::{Cluster, Objects};
 
 /// The result of [`apply`].
 pub struct Applied {
@@ -42,8 +43,8 @@ pub struct Applied {
 }
 
 /// Makes the objects of a store match its spec. For a paused store, only lists the pending changes.
-pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Applied {
-    let mut applier = Applier { cluster, store, observed: observed.clone(), outcome: Outcome::default() };
+pub async fn apply(cluster: &Cluster, checked: &Checked, store: &ValidStore, observed: &Observed) -> Applied {
+    let mut applier = Applier { cluster, checked, store, observed: observed.clone(), outcome: Outcome::default() };
 
     let result = applier.apply_all().await;
     applier.outcome.keep_first_failure(result);
@@ -53,6 +54,7 @@ pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &Observed) -
 /// The state of one call of [`apply`].
 struct Applier<'a> {
     cluster: &'a Cluster,
+    checked: &'a Checked,
     store: &'a ValidStore,
     /// The objects after the writes so far.
     observed: Observed,
@@ -65,6 +67,9 @@ impl Applier<'_> {
         let mut manifests = build(store, &self.observed);
         let mut found = Vec::new();
         for manifest in &mut manifests {
+            if self.needs_no_read(manifest) {
+                continue;
+            }
             let live = match self.objects(manifest.kind).get(&manifest.name).await {
                 Err(error) if is_tolerable(manifest.kind, &error) => {
                     self.outcome.failure.get_or_insert(error);
@@ -73,7 +78,7 @@ impl Applier<'_> {
                 live => live?,
             };
             if let Some(live) = &live {
-                manifest.keep_restart(live);
+                manifest.keep_live_values(live);
             } else if manifest.kind == ManagedKind::StatefulSet && self.observed.stateful_set.is_some() {
                 // The deletion starts another reconcile.
                 return Ok(());
@@ -86,14 +91,6 @@ impl Applier<'_> {
         }
         if self.outcome.is_blocked() {
             return Ok(());
-        }
-        // Before the configuration changes, check that the API server accepts its pod template.
-        if let [.., (config, Some(live_config)), (set, Some(live_set))] = found.as_slice()
-            && !store.is_paused()
-            && !self.is_held(config.kind, true)
-            && !config.was_applied_to(live_config)
-        {
-            object::update(&self.objects(set.kind), set, live_set, Mode::DryRun).await?;
         }
         let secret = self.observed.members_secret(store);
         if store.group.is_some()
@@ -116,6 +113,16 @@ impl Applier<'_> {
         self.restart_next().await
     }
 
+    /// Whether an object is as it was when it last matched this manifest. The StatefulSet has just been read.
+    fn needs_no_read(&self, manifest: &Manifest) -> bool {
+        let wanted = wanted(self.store, manifest);
+        match (manifest.kind, &self.observed.stateful_set) {
+            (ManagedKind::StatefulSet, Some(set)) => self.checked.is_unchanged(wanted, &set.metadata),
+            (ManagedKind::StatefulSet, None) => false,
+            _ => self.checked.is_unchanged_in_watch(wanted),
+        }
+    }
+
     /// Deletes the outdated pod that `restarts.rs` chooses, if any, so that Kubernetes recreates it with the new
     /// template.
     async fn restart_next(&mut self) -> Result<(), Error> {
@@ -133,11 +140,31 @@ impl Applier<'_> {
     /// Writes a manifest if the live object differs from the manifest, and records the change.
     async fn apply_object(&mut self, manifest: &Manifest, mut live: Option<DynamicObject>) -> Result<(), Error> {
         let (kind, name, objects) = (manifest.kind, manifest.name.clone(), self.objects(manifest.kind));
-        let mut change = object::needed_change(&objects, manifest, live.as_ref()).await?;
+        let wanted = wanted(self.store, manifest);
+        if live.as_ref().is_some_and(|live| self.checked.is_unchanged(wanted, &live.metadata)) {
+            return Ok(());
+        }
+
+        let mut change = match object::needed_change(&objects, manifest, live.as_ref()).await {
+            Ok(change) => change,
+            Err(error) => {
+                self.outcome.check_failure.get_or_insert(error);
+                return Ok(());
+            }
+        };
         if change.is_some() && !self.store.is_paused() {
-            let (stored, has_changed) = object::write(&objects, manifest, live).await?;
+            if change != Some(How::Restored) {
+                self.checked.expect_write(wanted);
+            }
+            let written = object::write(&objects, manifest, live).await;
+            let (stored, has_changed) = written.inspect_err(|_| self.checked.cancel_write(wanted))?;
             live = Some(stored);
             change = change.filter(|_| has_changed);
+        }
+
+        let is_pending = change.is_some() && self.store.is_paused();
+        if let Some(live) = live.as_ref().filter(|_| !is_pending) {
+            self.checked.remember(wanted, Some(&live.metadata));
         }
         self.outcome.changes.extend(change.map(|how| Change::Object { kind, name, how }));
         if let Some(set) = live.filter(|_| kind == ManagedKind::StatefulSet) {
@@ -161,8 +188,18 @@ impl Applier<'_> {
         ];
         let is_unwanted = |kind: ManagedKind| wanted.iter().all(|manifest| manifest.kind != kind);
         for (kind, _) in optional.into_iter().filter(|(kind, is_known)| *is_known && is_unwanted(*kind)) {
+            let absent = Wanted { store: self.store, kind: kind.as_str(), name: &self.store.name, manifest: None };
+            if self.checked.is_unchanged_in_watch(absent) {
+                continue;
+            }
+
             let objects = self.objects(kind);
-            let live = objects.get(&self.store.name).await?.filter(|live| live.metadata.deletion_timestamp.is_none());
+            let live = objects.get(&self.store.name).await?;
+            if live.is_none() {
+                self.checked.remember(absent, None);
+            }
+
+            let live = live.filter(|live| live.metadata.deletion_timestamp.is_none());
             let Some(live) = live.filter(|live| other_owner(self.store, live).is_none()) else { continue };
             if !self.store.is_paused() {
                 objects.delete(&self.store.name, live.uid()).await?;
@@ -232,6 +269,10 @@ impl Applier<'_> {
     fn objects(&self, kind: ManagedKind) -> Objects<DynamicObject> {
         self.cluster.objects_of(&kind.resource(), &self.store.namespace)
     }
+}
+
+fn wanted<'a>(store: &'a ValidStore, manifest: &'a Manifest) -> Wanted<'a> {
+    Wanted { store, kind: manifest.kind.as_str(), name: &manifest.name, manifest: Some(manifest.hash()) }
 }
 
 /// Whether the apply can continue after the API server rejected an object of this kind. Pods can start without a

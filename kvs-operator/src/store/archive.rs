@@ -18,7 +18,7 @@ use kvs_resources::reasons;
 use super::evidence::Evidence;
 use super::hand_over;
 use super::member_poller::poll_stopping;
-use super::observe::Observed;
+use super::observe::{Observed, Observer};
 use super::part::Part;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
@@ -33,18 +33,19 @@ pub(super) use restorable::Restorable;
 /// Creates, changes or deletes the archiver. A store without an archive gets no condition. `has_pods` is whether any
 /// shard has a pod.
 pub(super) async fn reconcile(
-    cluster: &Cluster,
+    observer: &Observer,
     store: &KvsStore,
     valid: &ValidStore,
     observed: &Observed,
     has_pods: bool,
 ) -> Result<(Part, Restorable), Error> {
+    let cluster = &observer.cluster;
     let has_archive = valid.spec.archive.is_some();
     // A store that has had an archive stays a group.
     if valid.spec.shard_of.is_some() || !has_archive && valid.group.is_none() {
         return Ok(Default::default());
     }
-    let archiver = Archiver { cluster, store: valid, observed, has_pods };
+    let archiver = Archiver { cluster, checked: &observer.memory.checked, store: valid, observed, has_pods };
     let problem = match archiver.apply().await {
         Ok(problem) => problem,
         Err(error) if error.is_refusal() || error.is_invalid() => {

@@ -11,6 +11,7 @@
 
 mod addons;
 pub(super) mod config_hash;
+mod config_map;
 mod kept_template;
 mod network_policy;
 mod placement;
@@ -18,6 +19,7 @@ mod pod_template;
 mod server_image;
 mod services;
 mod stateful_set;
+mod template_version;
 
 use std::fmt;
 
@@ -34,12 +36,12 @@ pub use server_image::server_image;
 
 use kept_template::KeptTemplate;
 use server_image::{RESTARTED_AT, keeps_pods, template_hash, with_running_image};
+use template_version::TemplateVersion;
 
 use super::observe::Observed;
 use super::validate::ValidStore;
-use super::{old_release, shards};
+use super::{eviction, old_release};
 use crate::names;
-use crate::pod_layout::FOUNDED_KEY;
 
 /// The kinds of a store's managed resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -66,7 +68,7 @@ impl ManagedKind {
     /// The kind as a Kubernetes resource.
     #[must_use]
     pub fn resource(self) -> ApiResource {
-        let gvk = |group| GroupVersionKind::gvk(group, "v1", &self.to_string());
+        let gvk = |group| GroupVersionKind::gvk(group, "v1", self.as_str());
         match self {
             Self::ServiceAccount => ApiResource::erase::<ServiceAccount>(&()),
             Self::Service => ApiResource::erase::<Service>(&()),
@@ -79,6 +81,21 @@ impl ManagedKind {
         }
     }
 
+    /// The name of the kind in Kubernetes.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::ServiceAccount => "ServiceAccount",
+            Self::Service => "Service",
+            Self::NetworkPolicy => "NetworkPolicy",
+            Self::PodDisruptionBudget => "PodDisruptionBudget",
+            Self::Certificate => "Certificate",
+            Self::PodMonitor => "PodMonitor",
+            Self::ConfigMap => "ConfigMap",
+            Self::StatefulSet => "StatefulSet",
+        }
+    }
+
     /// Whether the store works without this object.
     #[must_use]
     pub const fn is_optional(self) -> bool {
@@ -88,8 +105,7 @@ impl ManagedKind {
 
 impl fmt::Display for ManagedKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Each variant has the name of its Kubernetes kind.
-        write!(formatter, "{self:?}")
+        formatter.write_str(self.as_str())
     }
 }
 
@@ -102,6 +118,8 @@ pub struct Manifest {
     pub name: String,
     /// The object as JSON. The annotation [`names::APPLIED_HASH`] holds a hash of the rest of the object.
     pub body: Value,
+    /// The keys of a ConfigMap whose content comes from an earlier spec, and so from the live object.
+    earlier_keys: Vec<String>,
 }
 
 impl Manifest {
@@ -110,22 +128,33 @@ impl Manifest {
         let hash = config_hash::of_text(&body.to_string());
         body["metadata"]["annotations"][names::APPLIED_HASH] = hash.into();
         let name = body["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        Self { kind, name, body }
+        Self { kind, name, body, earlier_keys: Vec::new() }
     }
 
-    /// Copies the annotation of `kubectl rollout restart` from the live pod template. If an apply removed the
-    /// annotation, the pods would restart. The annotation is not part of the manifest's hash.
-    pub(crate) fn keep_restart(&mut self, live: &DynamicObject) {
+    /// Copies the values that only the live object has: the annotation of `kubectl rollout restart`, whose removal would
+    /// restart the pods, and the configurations of earlier specs. They are not part of the manifest's hash.
+    pub(super) fn keep_live_values(&mut self, live: &DynamicObject) {
         if let Some(restarted_at) = live.data["spec"]["template"]["metadata"]["annotations"].get(RESTARTED_AT) {
             self.body["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = restarted_at.clone();
+        }
+
+        for key in &self.earlier_keys {
+            let texts = live.data["data"][key].as_str().zip(self.body["data"][key].as_str());
+            if let Some(text) = texts.and_then(|(earlier, present)| config_map::keep_earlier(earlier, present)) {
+                self.body["data"][key] = text.into();
+            }
         }
     }
 
     /// Whether the operator's last apply to the live object used this manifest.
     #[must_use]
     pub(crate) fn was_applied_to(&self, live: &DynamicObject) -> bool {
-        let hash = self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str();
-        live.annotations().get(names::APPLIED_HASH).map(String::as_str) == hash
+        live.annotations().get(names::APPLIED_HASH).is_some_and(|hash| hash == self.hash())
+    }
+
+    /// The annotation [`names::APPLIED_HASH`].
+    pub(super) fn hash(&self) -> &str {
+        self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str().unwrap_or_default()
     }
 }
 
@@ -138,6 +167,7 @@ pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
     if let Some(fallback) = &evidence.fallback {
         fallback.apply_to(&mut set, observed.stateful_set.as_ref());
     }
+    eviction::record_in(&mut set, &evidence.evictions);
 
     let optional = [
         network_policy::build(store, evidence.operator_namespace.as_deref())
@@ -153,7 +183,8 @@ pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
         Manifest::new(ManagedKind::Service, &services::build_client(store)),
     ];
     manifests.extend(optional.into_iter().flatten());
-    manifests.push(Manifest::new(ManagedKind::ConfigMap, &config_map(store, observed)));
+    let (config, earlier_keys) = config_map::build(store, observed, &set);
+    manifests.push(Manifest { earlier_keys, ..Manifest::new(ManagedKind::ConfigMap, &config) });
     manifests.push(Manifest::new(ManagedKind::StatefulSet, &set));
     manifests
 }
@@ -165,14 +196,16 @@ pub(super) fn is_change_refused(store: &ValidStore, observed: &Observed) -> bool
         return false;
     }
 
-    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed, TemplateVersion::running(observed));
     let is_scaled = store.group.map(i32::from) != Some(store.spec.replicas);
     is_scaled || KeptTemplate { store, live, wanted }.is_outdated()
 }
 
-/// Builds the StatefulSet with the image of the existing pods, unless a change restarts them anyway.
+/// Builds the StatefulSet with the image and the template version of the existing pods, unless a change restarts them
+/// anyway.
 fn choose_stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
-    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
+    let version = TemplateVersion::running(observed);
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed, version);
     let Some(live) = &observed.stateful_set else { return wanted };
 
     if old_release::of_servers(observed).is_some() {
@@ -183,12 +216,12 @@ fn choose_stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
     } else if keeps_pods(&wanted, live) {
         return wanted;
     }
-    stateful_set_of(store, observed)
+    stateful_set_of(store, observed, TemplateVersion::Current)
 }
 
-fn stateful_set_of(store: &ValidStore, observed: &Observed) -> StatefulSet {
+fn stateful_set_of(store: &ValidStore, observed: &Observed, version: TemplateVersion) -> StatefulSet {
     let live = observed.stateful_set.as_ref();
-    let template = pod_template::build(store, &config_hash::of(&store.config, live), observed);
+    let template = pod_template::build(store, &config_hash::of(&store.config, live), observed, version);
     let mut set = stateful_set::build(store, template, live);
     observed.source.add_to(store, &mut set, live, &observed.pods);
 
@@ -203,17 +236,6 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
         metadata: store.metadata(names::service_account(&store.name)),
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
-    }
-}
-
-/// Builds the ConfigMap with the server's configuration file. Once the members have formed their Raft group, the
-/// ConfigMap also contains `FOUNDED_KEY`.
-fn config_map(store: &ValidStore, observed: &Observed) -> ConfigMap {
-    let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
-    ConfigMap {
-        metadata: store.metadata(names::config_map(&store.name)),
-        data: Some(shards::config_files(store, &observed.pods).into_iter().chain(founded).collect()),
-        ..ConfigMap::default()
     }
 }
 

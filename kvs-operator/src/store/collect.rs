@@ -2,23 +2,21 @@
 //!
 //! Invariant: events are read only for a store that is past `CAUSE_DEADLINE`, so a healthy store costs no such request.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{Event, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use kvs_resources::reasons;
 
 use super::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE};
-use super::fallback::Fallback;
+use super::fallback::{Fallback, new_revision};
 use super::hold::Hold;
 use super::members_secret;
 use super::observe::{Observed, Observer};
-use super::probation::Probation;
 use super::validate::ValidStore;
 use crate::crd::{ConditionType, KvsStore, find_condition};
-use crate::diagnosis::{has_started, is_ready};
+use crate::diagnosis::has_started;
 use crate::error::Error;
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
@@ -42,14 +40,18 @@ pub(super) async fn add_evidence(
         ..Evidence::new(valid, observed.stateful_set.as_ref(), &observed.pods, views)
     };
 
+    if let Some(set) = &observed.stateful_set {
+        observed.evidence.evictions = observer.memory.evictions.of(valid, set, new_revision(set));
+    }
+
     observed.evidence.unchanged_for = time_without_progress(observer, store, valid, observed);
     if valid.is_running() && observed.evidence.unchanged_for >= CAUSE_DEADLINE {
-        observed.evidence.warnings = warnings(cluster, valid, observed).await?;
+        observed.evidence.warnings = observer.memory.warnings.read(cluster, valid, observed).await?;
     }
     observed.evidence.missing_secret = missing_secret(cluster, valid, observed).await?;
 
     if let Some(set) = &observed.stateful_set {
-        let probation = Probation::new(valid, observed.evidence.now);
+        let probation = observed.evidence.probation(valid);
         observed.evidence.fallback = Fallback::find(cluster, set, &observed.pods, probation).await?;
     }
     Ok(())
@@ -83,37 +85,6 @@ fn time_already_reported(store: &KvsStore) -> Duration {
     }
 }
 
-async fn warnings(
-    cluster: &Cluster,
-    store: &ValidStore,
-    observed: &Observed,
-) -> Result<BTreeMap<String, String>, Error> {
-    let lacks_pod = observed.pods.len() < usize::from(store.members);
-    let set = observed.stateful_set.iter().filter(|_| lacks_pod).map(|set| &set.metadata);
-    let waiting = observed.pods.iter().filter(|pod| !has_started(pod) && !is_ready(pod)).map(|pod| &pod.metadata);
-    let mut warnings = BTreeMap::new();
-    for object in set.chain(waiting) {
-        let (Some(name), Some(uid)) = (&object.name, &object.uid) else { continue };
-        // Select by uid, because the events of a former object with this name outlive that object.
-        let fields = format!("involvedObject.uid={uid}");
-        let events = match cluster.objects::<Event>(&store.namespace).list_by_fields(&fields).await {
-            // Without the permission, the status only lacks a detail.
-            Err(error) if error.is_refusal() => break,
-            events => events?,
-        };
-        warnings.extend(last_warning(&events).map(|warning| (name.clone(), warning)));
-    }
-    Ok(warnings)
-}
-
-/// The reason and message of the last event, if it is a warning. Times have whole seconds, so a warning wins a tie.
-fn last_warning(events: &[Event]) -> Option<String> {
-    let is_warning = |event: &Event| event.type_.as_deref() == Some("Warning");
-    let time = |event: &Event| event.last_timestamp.as_ref().map(|time| time.0);
-    let last = events.iter().max_by_key(|event| (time(event), is_warning(event))).filter(|last| is_warning(last))?;
-    Some(format!("{}: {}", last.reason.as_deref()?, last.message.as_deref()?))
-}
-
 async fn missing_secret(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Result<Option<Problem>, Error> {
     let name = observed.members_secret(store);
     if !members_secret::is_in_use(store, &name, &observed.pods) {
@@ -122,25 +93,5 @@ async fn missing_secret(cluster: &Cluster, store: &ValidStore, observed: &Observ
     match cluster.objects::<Secret>(&store.namespace).get(&name).await {
         Err(error) if error.is_refusal() => Ok(None),
         secret => Ok(secret?.is_none().then(|| members_secret::missing(store, &name))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_warning_counts_only_until_a_later_event() {
-        let event = |kind: &str, reason: &str, second: u8| -> Event {
-            let time = format!("2026-03-01T12:00:0{second}Z");
-            let event = json!({"metadata": {}, "involvedObject": {}, "type": kind, "reason": reason, "message": "text",
-                               "lastTimestamp": time});
-            serde_json::from_value(event).unwrap()
-        };
-        let failed = || event("Warning", "FailedMount", 2);
-        assert_eq!(last_warning(&[failed(), event("Normal", "Scheduled", 2)]).as_deref(), Some("FailedMount: text"));
-        assert_eq!(last_warning(&[event("Normal", "Pulling", 3), failed()]), None);
     }
 }

@@ -8,8 +8,10 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 
+use super::eviction::Eviction;
 use super::fallback::Fallback;
 use super::group::View;
+use super::probation::Probation;
 use super::validate::ValidStore;
 use crate::diagnosis::is_ready;
 use crate::problem::Problem;
@@ -43,6 +45,8 @@ pub struct Evidence {
     /// The time since the store last made progress: its spec changed, a pod was created, started or deleted, its group
     /// gained or lost its leader, the store became or stopped being whole, or its rollout began or ended a wait.
     pub(super) unchanged_for: Duration,
+    /// The evictions of pods with the new template.
+    pub(super) evictions: Vec<Eviction>,
     /// Set while a pod fails with the new template.
     pub(super) fallback: Option<Fallback>,
     /// The namespace of the operator's pod.
@@ -62,6 +66,11 @@ impl Evidence {
         let is_whole = (ready, counted) == (valid.members.into(), valid.members.into())
             && views.values().all(|view| view.has_leader() && view.unreachable.is_empty());
         Self { views, is_whole, now: Timestamp::now(), ..Self::default() }
+    }
+
+    /// The test that the store's pods must pass at the time of the evidence.
+    pub(super) fn probation(&self, store: &ValidStore) -> Probation<'_> {
+        Probation::new(store, &self.evictions, self.now)
     }
 
     /// Whether any member reports a leader.

@@ -31,7 +31,7 @@ impl Fallback {
         cluster: &Cluster,
         set: &StatefulSet,
         pods: &[Pod],
-        probation: Probation,
+        probation: Probation<'_>,
     ) -> Result<Option<Self>, Error> {
         let Some((failed, working)) = revisions(set, pods, probation) else { return Ok(None) };
         let revision =
@@ -73,7 +73,7 @@ pub(super) fn new_revision(set: &StatefulSet) -> Option<&String> {
 pub(super) fn revisions<'a>(
     set: &'a StatefulSet,
     pods: &'a [Pod],
-    probation: Probation,
+    probation: Probation<'_>,
 ) -> Option<(&'a String, &'a String)> {
     let failed = new_revision(set)?;
     let has_begun = Fallback::is_used_by(set);
@@ -87,8 +87,8 @@ pub(super) fn revisions<'a>(
     Some((failed, revision_of(working)?))
 }
 
-/// Whether a container of the pods with one template has exited, or one of them is down while none has passed.
-fn shows_failure(pods: &[&Pod], has_begun: bool, probation: Probation) -> bool {
+/// Whether a pod with one template has had an exit or an eviction, or one of them is down while none has passed.
+fn shows_failure(pods: &[&Pod], has_begun: bool, probation: Probation<'_>) -> bool {
     let has_exit = pods.iter().any(|pod| probation.failure_of(pod).is_some());
     let has_worked = pods.iter().any(|pod| probation.is_passed_by(pod));
 

@@ -21,7 +21,7 @@ use crate::problem::Problem;
 #[derive(Clone, Copy)]
 pub(super) struct Hold<'a> {
     pod: &'a Pod,
-    probation: Probation,
+    probation: Probation<'a>,
     /// Whether another pod of the store has an older template.
     pub(super) has_outdated_pods: bool,
 }
@@ -29,7 +29,7 @@ pub(super) struct Hold<'a> {
 impl<'a> Hold<'a> {
     /// Prefers a pod that has failed.
     pub(super) fn find(store: &ValidStore, observed: &'a Observed) -> Option<Self> {
-        let probation = Probation::new(store, observed.evidence.now);
+        let probation = observed.evidence.probation(store);
         let set = observed.stateful_set.as_ref().filter(|_| store.is_running())?;
         let revision = new_revision(set)?;
 
@@ -55,18 +55,18 @@ impl<'a> Hold<'a> {
 
         let wait = format!("the rollout continues when {pod} has been ready for {seconds} s");
         match self.probation.failure_of(self.pod) {
-            Some(exit) => format!("{exit}; {wait}"),
+            Some(failure) => format!("{failure}; {wait}"),
             None => wait,
         }
     }
 
     /// The problem of `pod`, if it is the awaited pod and has failed in a way that a user must resolve.
     pub(super) fn problem_of(self, pod: &Pod) -> Option<Problem> {
-        let exit = self.probation.failure_of(self.pod).filter(|_| pod.metadata.name == self.pod.metadata.name)?;
-        let problem = exit.problem()?;
+        let failure = self.probation.failure_of(self.pod).filter(|_| pod.metadata.name == self.pod.metadata.name)?;
+        let problem = failure.problem()?;
 
         let message =
-            format!("{}; the rollout has stopped, because {exit}; correct or revert the spec", problem.message);
+            format!("{}; the rollout has stopped, because {failure}; correct or revert the spec", problem.message);
         Some(Problem { message, ..problem })
     }
 }

@@ -23,7 +23,7 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
@@ -35,18 +35,14 @@ use tokio::net::TcpStream;
 
 use super::group::{Group, View, is_replicated};
 use super::growth;
-use super::members_secret::mounted_by;
 use super::stopwatch::Stopwatch;
 use crate::crd::{KvsStore, MemberRole};
 use crate::diagnosis::{has_started, is_ready};
-use crate::runtime::cluster::Cluster;
 
 /// The path of a member's status.
 const STATUS: &str = "/status";
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
-/// The interval between checks of the Secret that the members of a store share.
-const SECRET_INTERVAL: Duration = Duration::from_secs(10);
 /// A volume counts as full after this many consecutive responses report it. One response is not enough, because a
 /// compaction may be about to free space.
 const RESPONSES_FOR_FULL: u32 = 2;
@@ -92,8 +88,6 @@ struct Member {
     store_name: String,
     /// The longest usual round trip to the pod, if the spec sets one; otherwise zero.
     round_trip: Duration,
-    /// The Secret with which the member authenticates to the others.
-    secret: Option<String>,
     is_replicated: bool,
     is_ready: bool,
     is_full: bool,
@@ -121,7 +115,6 @@ impl Member {
             address,
             store_name: String::new(),
             round_trip: Duration::ZERO,
-            secret: None,
             is_replicated: false,
             is_ready: false,
             is_full: false,
@@ -230,9 +223,8 @@ impl MemberPoller {
             let member = found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address));
             let (is_replicated, is_ready) = (is_replicated(pod), is_ready(pod));
             let store_name = store_name.clone();
-            let secret = pod.spec.as_ref().and_then(mounted_by).map(str::to_owned);
             Some((
-                Member { address, store_name, round_trip, secret, is_replicated, is_ready, ..member },
+                Member { address, store_name, round_trip, is_replicated, is_ready, ..member },
                 is_ready && !was_ready,
             ))
         });
@@ -314,22 +306,6 @@ impl MemberPoller {
             stream::iter(members)
                 .for_each_concurrent(CONCURRENT_POLLS, |(store, member)| self.poll_again(store, member))
                 .await;
-        }
-    }
-
-    /// Triggers the reconcile of each store whose members' Secret is missing. The operator may not watch Secrets, so it
-    /// asks for each one by name.
-    pub(crate) async fn watch_secrets(&self, cluster: &Cluster) {
-        loop {
-            tokio::time::sleep(SECRET_INTERVAL).await;
-            let stores = self.members().clone().into_iter();
-            let secrets = stores.filter_map(|(store, members)| Some((store, members.get(1)?.secret.clone()?)));
-            for (store, name) in secrets {
-                let secrets = cluster.objects::<Secret>(store.namespace.as_deref().unwrap_or_default());
-                if matches!(secrets.get(&name).await, Ok(None)) {
-                    let _ = self.wake.clone().send(store).await;
-                }
-            }
         }
     }
 

@@ -30,13 +30,8 @@ pub(super) fn mounted<'a>(volume: &str, template: Option<&'a PodSpec>, pods: &'a
     in_volume(volume, template).or_else(|| orphans.find_map(|pod| in_volume(volume, pod.spec.as_ref())))
 }
 
-/// The name of the members' Secret that a pod mounts.
-pub(super) fn mounted_by(pod: &PodSpec) -> Option<&str> {
-    in_volume(PEERS_VOLUME, Some(pod))
-}
-
 /// The name of the Secret in a volume of a pod.
-pub(super) fn in_volume<'a>(volume: &str, pod: Option<&'a PodSpec>) -> Option<&'a str> {
+fn in_volume<'a>(volume: &str, pod: Option<&'a PodSpec>) -> Option<&'a str> {
     pod?.volumes.as_ref()?.iter().find(|found| found.name == volume)?.secret.as_ref()?.secret_name.as_deref()
 }
 

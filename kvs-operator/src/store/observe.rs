@@ -1,8 +1,8 @@
 //! Reads the existing objects of a store at the start of a reconcile, and polls the admin ports of its members through
 //! `MemberPoller`. This module never writes to the API server.
 //!
-//! Invariant: all objects are read from the API server, not from a cache, so that a reconcile always sees the
-//! operator's last write.
+//! Invariant: the StatefulSet, the pods, the PVCs and the Secrets are read from the API server, not from a cache, so
+//! that a reconcile always sees the operator's last write.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ pub use super::observed::{KnownKinds, Observed};
 
 use super::group::recorded_pods;
 use super::member_poller::MemberPoller;
+use super::memory::Memory;
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
 use super::validate::ValidStore;
@@ -30,6 +31,8 @@ pub struct Observer {
     pub cluster: Cluster,
     /// Polls the members for full volumes and for the state of their group.
     pub poller: Arc<MemberPoller>,
+    /// The results of earlier reconciles, and the reports of the watches.
+    pub memory: Arc<Memory>,
     /// Whether the `Certificate` CRD is installed.
     pub certificates: watch::Receiver<Option<bool>>,
     /// Whether the `PodMonitor` CRD is installed.

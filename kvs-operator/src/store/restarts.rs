@@ -2,7 +2,8 @@
 //! `apply.rs` deletes the chosen pod.
 //!
 //! Invariants:
-//! * A pod whose server does not run is replaced first, without further checks, because the new template may fix it.
+//! * A failing pod whose server does not vote is replaced first, without further checks, because the new template may
+//!   fix it.
 //! * Any other pod is replaced only if the members' own reports show that the group can spare it, or is down anyway.
 //!   That no pod is ready proves neither, because a short loss of the leader makes all members unready.
 //! * A serving member is replaced only after the pods with the new template have passed their probation, so a bad
@@ -51,14 +52,10 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return None;
     }
 
-    let probation = Probation::new(store, evidence.now);
+    let probation = evidence.probation(store);
     let members = Members { store, observed, probation, revision: update_revision(observed)? };
     let outdated = || reachable().filter(|pod| members.is_outdated(pod));
-    let is_down = |pod: &&Pod| {
-        has_never_run(pod)
-            || awaits_members(pod)
-            || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits)
-    };
+    let is_down = |pod: &&Pod| has_fault(pod) && !members.votes(pod);
     let is_spare = |pod: &&Pod| !is_ready(pod) && members.majority_serves() && members.may_give_template(pod);
     // During a scale-down, a member that leaves the group stays unready after its restart. Restart the remaining
     // members first, so that they can serve clients while the removed members leave.
@@ -71,6 +68,13 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         .find(is_down)
         .or_else(|| outdated().find(is_spare))
         .or_else(|| outdated().min_by_key(order).filter(|pod| members.may_lose_one() && members.may_give_template(pod)))
+}
+
+/// Whether a pod will not become ready by itself.
+fn has_fault(pod: &Pod) -> bool {
+    has_never_run(pod)
+        || awaits_members(pod)
+        || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits)
 }
 
 /// The revision of the StatefulSet's template; `None` until the StatefulSet controller has processed that template.
@@ -90,7 +94,7 @@ pub(super) fn is_rolled_out(observed: &Observed) -> bool {
 struct Members<'a> {
     store: &'a ValidStore,
     observed: &'a Observed,
-    probation: Probation,
+    probation: Probation<'a>,
     revision: &'a String,
 }
 
@@ -103,6 +107,16 @@ impl Members<'_> {
         let serves = |pod: &&Pod| (is_ready(pod) || is_alone) && self.view(pod).is_some_and(View::has_leader);
         let serving: Vec<String> = self.observed.pods.iter().filter(serves).map(ResourceExt::name_any).collect();
         group.voters().filter(|voter| serving.iter().any(|pod| pod == voter)).count() * 2 > group.voters().count()
+    }
+
+    /// Whether the server of a pod runs and votes, even if another container keeps the pod unready. If the member has
+    /// missed a poll, the leader's report counts.
+    fn votes(&self, pod: &Pod) -> bool {
+        let is_voter = match self.view(pod) {
+            Some(view) => view.has_group() && !view.is_learner(),
+            None => self.role(pod) == Some(MemberRole::Follower),
+        };
+        has_started(pod) && is_voter
     }
 
     /// Whether a running member may be stopped now.

@@ -24,7 +24,7 @@ use kvs_protocol::shards::{MAX_SHARDS, Status};
 use kvs_resources::reasons;
 
 pub(super) use claims::update_owners;
-pub(super) use member::{add_to_pod, config_files, config_path, pod_selector};
+pub(super) use member::{add_to_pod, config_file, config_text, pod_selector};
 pub(super) use summary::Summary;
 
 use owned::{Found, Write};

@@ -255,7 +255,7 @@ fn cause_in_pods(store: &KvsStore, own: &Observed, hold: Option<Hold<'_>>) -> Op
 /// The warnings of the store and of its shards; `None` if the spec is invalid.
 fn warnings(input: &StatusInput<'_>, shards: &Summary) -> Option<Warnings> {
     let StatusInput { validation, observed, outcome, is_crd_outdated, .. } = *input;
-    let own = Warnings::find(validation.ok()?, observed, &outcome.conflicts, is_crd_outdated);
+    let own = Warnings::find(validation.ok()?, observed, outcome, is_crd_outdated);
     Some(own.and(&shards.warnings))
 }
 

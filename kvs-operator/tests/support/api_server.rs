@@ -2,7 +2,6 @@
 //! lists.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use http::{Method, Request, Response};
@@ -27,7 +26,7 @@ pub(crate) struct Call {
 pub(crate) struct ApiServer {
     objects: Mutex<BTreeMap<String, Value>>,
     calls: Mutex<Vec<Call>>,
-    requests: AtomicUsize,
+    requests: Mutex<Vec<String>>,
     refuse: Mutex<Box<Refuse>>,
 }
 
@@ -38,7 +37,7 @@ impl ApiServer {
         let server = Arc::new(Self {
             objects: Mutex::default(),
             calls: Mutex::default(),
-            requests: AtomicUsize::new(0),
+            requests: Mutex::default(),
             refuse: Mutex::new(Box::new(|_| None)),
         });
         let serving = Arc::clone(&server);
@@ -68,12 +67,24 @@ impl ApiServer {
     }
 
     pub(crate) fn edit(&self, path: &str, edit: impl FnOnce(&mut Value)) {
-        edit(self.objects.lock().unwrap().get_mut(path).unwrap());
+        let mut objects = self.objects.lock().unwrap();
+        let object = objects.get_mut(path).unwrap();
+        raise_version(object);
+        edit(object);
     }
 
-    /// The number of requests since the last call of this function.
-    pub(crate) fn requests(&self) -> usize {
-        self.requests.swap(0, Ordering::Relaxed)
+    pub(crate) fn remove(&self, path: &str) {
+        self.objects.lock().unwrap().remove(path).unwrap();
+    }
+
+    /// All objects.
+    pub(crate) fn objects(&self) -> Vec<Value> {
+        self.objects.lock().unwrap().values().cloned().collect()
+    }
+
+    /// Returns the requests as `METHOD RESOURCE`, such as `GET pods`, and clears the record.
+    pub(crate) fn requests(&self) -> Vec<String> {
+        std::mem::take(&mut *self.requests.lock().unwrap())
     }
 
     /// Returns the recorded writes as `VERB OBJECT`, and clears the record. Dry runs are omitted.
@@ -89,8 +100,9 @@ impl ApiServer {
     }
 
     fn respond(&self, request: &http::request::Parts, body: Value) -> (u16, Value) {
-        self.requests.fetch_add(1, Ordering::Relaxed);
         let whole = request.uri.path();
+        let resource = whole.split('/').skip_while(|part| *part != "namespaces").nth(2).unwrap_or_default();
+        self.requests.lock().unwrap().push(format!("{} {resource}", request.method));
         // The status is stored as a part of its object.
         let path = whole.strip_suffix("/status").unwrap_or(whole).to_owned();
         let mut objects = self.objects.lock().unwrap();
@@ -100,7 +112,7 @@ impl ApiServer {
         };
         if request.method == Method::GET {
             let inside = format!("{path}/");
-            let is_list = ["pods", "kvsbackups"].iter().any(|kind| path.ends_with(&format!("/{kind}")));
+            let is_list = ["pods", "kvsbackups", "events"].iter().any(|kind| path.ends_with(&format!("/{kind}")));
             if is_list {
                 let items: Vec<&Value> =
                     objects.iter().filter(|(path, _)| path.starts_with(&inside)).map(|(_, object)| object).collect();
@@ -131,12 +143,19 @@ impl ApiServer {
                 let mut object = objects.get(&path).cloned().unwrap_or_else(|| json!({"metadata": {"uid": path}}));
                 merge(&mut object, body);
                 if !is_dry_run {
+                    raise_version(&mut object);
                     objects.insert(path, object.clone());
                 }
                 (200, object)
             }
         }
     }
+}
+
+fn raise_version(object: &mut Value) {
+    let version = &mut object["metadata"]["resourceVersion"];
+    let number: u64 = version.as_str().map_or(0, |text| text.parse().unwrap());
+    *version = (number + 1).to_string().into();
 }
 
 fn merge(into: &mut Value, patch: Value) {

@@ -4,6 +4,7 @@ use kube::ResourceExt;
 use kvs_operator::runtime::cluster::Cluster;
 use kvs_operator::store::apply::{self, Applied};
 use kvs_operator::store::build::{self, Manifest};
+use kvs_operator::store::checked::Checked;
 use kvs_operator::store::evidence::Evidence;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::restarts;
@@ -31,7 +32,7 @@ pub(crate) fn build(valid: &ValidStore, observed: &Observed) -> Vec<Manifest> {
 }
 
 pub(crate) async fn apply(cluster: &Cluster, valid: &ValidStore, observed: &Observed) -> Applied {
-    apply::apply(cluster, valid, &with_evidence(valid, observed)).await
+    apply::apply(cluster, &Checked::default(), valid, &with_evidence(valid, observed)).await
 }
 
 pub(crate) fn next_restart(valid: &ValidStore, observed: &Observed) -> Option<String> {

@@ -21,9 +21,6 @@ pub(super) async fn take_over(
     objects: &Objects<DynamicObject>,
     live: &DynamicObject,
 ) -> Result<Option<DynamicObject>, Error> {
-    let is_update = |entry: &ManagedFieldsEntry| {
-        entry.operation.as_deref() == Some("Update") && entry.subresource.as_deref().unwrap_or_default().is_empty()
-    };
     let (updates, mut others): (Vec<_>, Vec<_>) = live.managed_fields().iter().cloned().partition(is_update);
     let Some(first) = updates.first() else { return Ok(None) };
     let is_own = |entry: &ManagedFieldsEntry| {
@@ -46,6 +43,18 @@ pub(super) async fn take_over(
     others.push(own);
     let patch = json!({"metadata": {"resourceVersion": live.resource_version(), "managedFields": others}});
     objects.merge(&live.name_any(), &patch).await.map(Some)
+}
+
+/// Whether an update has set a field outside of the metadata.
+pub(super) fn has_manual_edit(live: &DynamicObject) -> bool {
+    let updates = live.managed_fields().iter().filter(|entry| is_update(entry));
+    let mut fields =
+        updates.filter_map(|entry| entry.fields_v1.as_ref()?.0.as_object()).flat_map(|fields| fields.keys());
+    fields.any(|name| name != "f:metadata")
+}
+
+fn is_update(entry: &ManagedFieldsEntry) -> bool {
+    entry.operation.as_deref() == Some("Update") && entry.subresource.as_deref().unwrap_or_default().is_empty()
 }
 
 /// Merges the managed-fields tree `fields` into `into`, skipping metadata.

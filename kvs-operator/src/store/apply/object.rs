@@ -17,13 +17,14 @@ use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
 
-use super::field_managers::take_over;
+use super::field_managers::{has_manual_edit, take_over};
 use super::outcome::How;
 use crate::error::Error;
 use crate::runtime::cluster::{Mode, Objects};
 use crate::store::build::{ManagedKind, Manifest};
 
 /// Returns the change that would make an object match its manifest; `None` if it already matches. Writes nothing.
+/// An error is that of the dry run, so the manifest is unchanged.
 pub(super) async fn needed_change(
     objects: &Objects<DynamicObject>,
     manifest: &Manifest,
@@ -39,8 +40,10 @@ pub(super) async fn needed_change(
     }
     match objects.apply(&manifest.name, &manifest.body, Mode::DryRun).await {
         Ok(result) if has_same_content(&result, live) => Ok(None),
-        Err(error) if !error.is_invalid() => Err(error),
-        Ok(_) | Err(_) => Ok(Some(How::Restored)),
+        Ok(_) => Ok(Some(How::Restored)),
+        // Without a manual edit, the cause is a new admission rule.
+        Err(error) if error.is_invalid() && has_manual_edit(live) => Ok(Some(How::Restored)),
+        Err(error) => Err(error),
     }
 }
 
@@ -63,20 +66,19 @@ pub(super) async fn write(
         live = take_over(objects, &live).await?.unwrap_or(live);
         manifest.body["metadata"]["resourceVersion"] = live.resource_version().into();
     }
-    let stored = update(objects, &manifest, &live, Mode::Write).await?;
+    let stored = update(objects, &manifest, &live).await?;
     let has_changed = !has_same_content(&stored, &live);
     Ok((stored, has_changed))
 }
 
 /// Applies a manifest to an existing object. If the API server rejects the manifest, takes over the manually edited
-/// fields and tries again. The takeover is a real write to `managedFields`, even if `mode` is `DryRun`.
-pub(super) async fn update(
+/// fields and tries again.
+async fn update(
     objects: &Objects<DynamicObject>,
     manifest: &Manifest,
     live: &DynamicObject,
-    mode: Mode,
 ) -> Result<DynamicObject, Error> {
-    match objects.apply(&manifest.name, &manifest.body, mode).await {
+    match objects.apply(&manifest.name, &manifest.body, Mode::Write).await {
         Err(error) if error.is_invalid() => {
             if take_over(objects, live).await?.is_none() {
                 // This empty patch changes nothing, but fails with a conflict if the object changed after it was read.
@@ -84,7 +86,7 @@ pub(super) async fn update(
                 objects.merge(&manifest.name, &version).await?;
                 return Err(error);
             }
-            objects.apply(&manifest.name, &manifest.body, mode).await
+            objects.apply(&manifest.name, &manifest.body, Mode::Write).await
         }
         applied => applied,
     }

@@ -19,6 +19,8 @@ pub struct Outcome {
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
     pub growth_failure: Option<Error>,
+    /// The first error of a dry run that would have detected manual edits of an object.
+    pub check_failure: Option<Error>,
 }
 
 impl Outcome {

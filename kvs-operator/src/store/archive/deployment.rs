@@ -20,6 +20,7 @@ use crate::pod_layout::{ARCHIVER_CONTAINER, CA_KEY, CERTIFICATE_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::{Cluster, Mode, Objects};
 use crate::store::build::{config_hash, is_change_refused, server_image};
+use crate::store::checked::{Checked, Wanted};
 use crate::store::client_pod::{CLIENT_BINARY, ClientPod};
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
@@ -28,6 +29,7 @@ use crate::store::{old_release, target};
 /// The archiver of one store.
 pub(super) struct Archiver<'a> {
     pub(super) cluster: &'a Cluster,
+    pub(super) checked: &'a Checked,
     pub(super) store: &'a ValidStore,
     pub(super) observed: &'a Observed,
     /// Whether any shard has a pod.
@@ -59,16 +61,35 @@ impl Archiver<'_> {
         // The archiver starts when the group exists, and stops after the members, so that it gets their last writes.
         let runs = store.is_founded && (store.is_running() || self.has_pods);
         let mut wanted = failover::add_to(build(store, archive, self.observed, runs), &archive.target);
+        if let Some(live) = live.as_ref().filter(|live| self.keeps_template(&wanted, live)) {
+            keep_template(&mut wanted, live);
+        }
+        self.write_if_changed(&wanted, live).await.map(|()| None)
+    }
+
+    async fn write_if_changed(&self, deployment: &Deployment, live: Option<Deployment>) -> Result<(), Error> {
+        let name = &deployment.name_any();
+        let manifest = json!(deployment).to_string();
+        let wanted = Wanted { store: self.store, kind: "Deployment", name, manifest: Some(&manifest) };
+
         if let Some(live) = live {
-            if self.keeps_template(&wanted, &live) {
-                keep_template(&mut wanted, &live);
+            if self.checked.is_unchanged(wanted, &live.metadata) {
+                return Ok(());
             }
-            if content(self.objects().apply(&name, &wanted, Mode::DryRun).await?) == content(live) {
-                return Ok(None);
+            let result = match self.objects().apply(name, deployment, Mode::DryRun).await {
+                // An archiver that has its pods needs no write. The next reconcile checks it again.
+                Err(_) if pods_of(deployment) == pods_of(&live) => return Ok(()),
+                result => result?,
+            };
+            if content(&result) == content(&live) {
+                self.checked.remember(wanted, Some(&live.metadata));
+                return Ok(());
             }
         }
-        self.objects().apply(&name, &wanted, Mode::Write).await?;
-        Ok(None)
+
+        let stored = self.objects().apply(name, deployment, Mode::Write).await?;
+        self.checked.remember(wanted, Some(&stored.metadata));
+        Ok(())
     }
 
     /// Whether the servers are old, and the spec does not change the archiver or is not applied to the servers.
@@ -95,9 +116,14 @@ impl Archiver<'_> {
 }
 
 /// The parts of a Deployment that the operator sets.
-fn content(deployment: Deployment) -> impl PartialEq {
+fn content(deployment: &Deployment) -> impl PartialEq {
     let Deployment { metadata, spec, .. } = deployment;
-    (metadata.labels, metadata.annotations, metadata.owner_references, spec)
+    (&metadata.labels, &metadata.annotations, &metadata.owner_references, spec)
+}
+
+/// The hash of the template, and the number of pods.
+fn pods_of(deployment: &Deployment) -> (Option<&String>, Option<i32>) {
+    (template_hash(deployment), deployment.spec.as_ref().and_then(|spec| spec.replicas))
 }
 
 fn template_hash(deployment: &Deployment) -> Option<&String> {

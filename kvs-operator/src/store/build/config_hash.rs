@@ -13,14 +13,26 @@ use crate::names;
 
 /// Hashes `config`. If only the log level has changed, returns the existing hash from the StatefulSet `live` instead.
 pub(super) fn of(config: &ServerConfig, live: Option<&StatefulSet>) -> String {
-    let config = &ServerConfig { shards: None, ..config.clone() };
     let template = live.and_then(|live| live.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref());
     let running = template.and_then(|annotations| annotations.get(names::CONFIG_HASH));
-    let mut with_other_levels = LogLevel::ALL.into_iter().map(|level| {
+    running.filter(|hash| matches(config, hash)).cloned().unwrap_or_else(|| without_shards(config.clone()))
+}
+
+/// Whether `hash` is that of `config` with any log level.
+pub(super) fn matches(config: &ServerConfig, hash: &str) -> bool {
+    LogLevel::ALL.into_iter().any(|level| {
         let log = LogConfig { level: Some(level.as_str().to_owned()), ..config.log.clone().unwrap_or_default() };
-        of_text(&ServerConfig { log: Some(log), ..config.clone() }.to_yaml())
-    });
-    with_other_levels.find(|hash| Some(hash) == running).unwrap_or_else(|| of_text(&config.to_yaml()))
+        without_shards(ServerConfig { log: Some(log), ..config.clone() }) == hash
+    })
+}
+
+/// Whether a text has the form of a hash.
+pub(super) fn is_hash(text: &str) -> bool {
+    text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn without_shards(config: ServerConfig) -> String {
+    of_text(&ServerConfig { shards: None, ..config }.to_yaml())
 }
 
 /// The 64-bit FNV-1a hash (Fowler, Noll and Vo) of `text`, as 16 hexadecimal digits.

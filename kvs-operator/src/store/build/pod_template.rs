@@ -7,14 +7,15 @@
 
 use k8s_openapi::api::core::v1::{
     ConfigMapKeySelector, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction,
-    Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction, Volume,
+    KeyToPath, Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction, Volume,
     VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use super::placement;
+use super::template_version::TemplateVersion;
+use super::{config_map, placement};
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME,
@@ -39,7 +40,12 @@ const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
 const CONFIG_FILE_MODE: i32 = 0o644;
 
-pub(super) fn build(store: &ValidStore, config_hash: &str, observed: &Observed) -> PodTemplateSpec {
+pub(super) fn build(
+    store: &ValidStore,
+    config_hash: &str,
+    observed: &Observed,
+    version: TemplateVersion,
+) -> PodTemplateSpec {
     let hash = (names::CONFIG_HASH.to_owned(), config_hash.to_owned());
     let scheduling = &store.spec.scheduling;
     let mut template = PodTemplateSpec {
@@ -51,7 +57,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, observed: &Observed) 
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
             containers: vec![container(store)],
-            volumes: Some(volumes(store, &observed.members_secret(store))),
+            volumes: Some(volumes(store, config_volume(store, config_hash, version), &observed.members_secret(store))),
             affinity: placement::affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
             topology_spread_constraints: placement::constraints(store),
@@ -97,7 +103,8 @@ fn container(store: &ValidStore) -> Container {
 /// Builds the server's command line. The member list is a flag and not a part of the configuration file. A pod with an
 /// old template therefore never reads a newer list.
 fn command(store: &ValidStore) -> Vec<String> {
-    let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), shards::config_path(store)];
+    let config = format!("{CONFIG_MOUNT}/{}", shards::config_file(store));
+    let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), config];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
         // Kubernetes expands `$(MEMBER_NAME)` to the pod's name. The host name can't be used, because a pod on the host
@@ -227,8 +234,8 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 
 /// Builds the pod's volumes. Each volume is mounted as a whole directory, because Kubernetes updates a changed Secret
 /// only in directory mounts.
-fn volumes(store: &ValidStore, members_secret: &str) -> Vec<Volume> {
-    let mut volumes = vec![config_volume(store)];
+fn volumes(store: &ValidStore, config: Volume, members_secret: &str) -> Vec<Volume> {
+    let mut volumes = vec![config];
     volumes.extend(store.secret_volumes(&[CERTIFICATE_KEY, PRIVATE_KEY_KEY], &[CA_KEY]));
     volumes.extend(
         store.group.is_some().then(|| store.secret_volume(PEERS_VOLUME, members_secret, &[(PEERS_KEY, PEERS_KEY)])),
@@ -236,11 +243,20 @@ fn volumes(store: &ValidStore, members_secret: &str) -> Vec<Volume> {
     volumes
 }
 
-fn config_volume(store: &ValidStore) -> Volume {
+/// A pod that mounts one key does not start before its node has that key.
+fn config_volume(store: &ValidStore, config_hash: &str, version: TemplateVersion) -> Volume {
+    let file = shards::config_file(store);
+    let item = KeyToPath { key: config_map::key(config_hash, file), path: file.to_owned(), mode: None };
+    let items = match version {
+        TemplateVersion::Of0_9 => None,
+        TemplateVersion::Current => Some(vec![item]),
+    };
+
     Volume {
         name: CONFIG_VOLUME.to_owned(),
         config_map: Some(ConfigMapVolumeSource {
             name: names::config_map(&store.name),
+            items,
             default_mode: Some(CONFIG_FILE_MODE),
             ..ConfigMapVolumeSource::default()
         }),

@@ -4,6 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::store::eviction::Eviction;
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::fallback::revisions;
 use crate::store::fixture::{World, condition, pod};
@@ -66,7 +67,7 @@ fn fallback_at(world: &World, second: i64) -> Option<&str> {
     let (_, working) = revisions(
         world.observed.stateful_set.as_ref()?,
         &world.observed.pods,
-        Probation::new(&world.valid, time(second)),
+        Probation::new(&world.valid, &world.observed.evidence.evictions, time(second)),
     )?;
     Some(working)
 }
@@ -110,6 +111,25 @@ fn each_exit_doubles_the_wait_up_to_a_limit() {
         becomes_ready(&mut world, 1, 0);
         assert_continues_at(&mut world, 20 + wait);
     }
+}
+
+#[test]
+fn an_eviction_counts_as_an_exit() {
+    let mut world = rollout();
+    let eviction =
+        Eviction { pod: "orders-1".into(), uid: "a".into(), revision: "new".into(), message: "too large".into() };
+    world.observed.evidence.evictions.push(eviction);
+
+    assert_eq!(next_at(&mut world, 59), None);
+    assert_eq!([fallback_at(&world, 59), fallback_at(&world, 60)], [Some("old"), None]);
+    let degraded = condition(&world, "Degraded");
+    assert!(
+        degraded.starts_with("True PodEvicted") && degraded.contains("orders-1 was evicted (too large)"),
+        "{degraded}"
+    );
+
+    assert_continues_at(&mut world, 60);
+    assert!(condition(&world, "Degraded").starts_with("False"));
 }
 
 #[test]

@@ -108,3 +108,26 @@ fn pods_that_wait_for_their_group_do_not_block_a_rollout() {
     restored.observed.pods[0].spec.as_mut().unwrap().containers[0].env = serde_json::from_value(env).unwrap();
     assert_eq!(next(&restored).as_deref(), Some("orders-0"));
 }
+
+#[test]
+fn a_revert_of_a_failing_sidecar_takes_one_voter_at_a_time() {
+    let mut world = World::new(&["new", "bad", "bad"], Some(0));
+    for ordinal in [1, 2] {
+        let agent = serde_json::json!({"name": "agent", "ready": false, "restartCount": 3, "image": "", "imageID": "",
+                                       "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+        let mut failing = pod(ordinal, "bad", false);
+        let containers = failing.status.as_mut().unwrap().container_statuses.as_mut().unwrap();
+        containers.push(serde_json::from_value(agent).unwrap());
+        world.observed.pods[ordinal] = failing;
+    }
+    assert_eq!(next(&world).as_deref(), Some("orders-1"));
+
+    world.observed.pods[1] = pod(1, "new", false);
+    world.never_starts(1);
+    assert_eq!(next(&world), None, "the leader needs the vote of orders-2");
+    world.observed.evidence.views.remove("orders-2");
+    assert_eq!(next(&world), None, "a missed poll changes nothing");
+
+    world.loses_disk(2);
+    assert_eq!(next(&world).as_deref(), Some("orders-2"));
+}

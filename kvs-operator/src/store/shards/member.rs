@@ -4,14 +4,12 @@
 //! Invariant: the settings of shards are in a file of their own, which only pods with the new template read. A server
 //! that is not yet a member of a group would reject them.
 
-use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kvs_protocol::config::{ServerConfig, ShardsConfig};
 
 use crate::names;
-use crate::pod_layout::{
-    CONFIG_FILE, CONFIG_MOUNT, PEERS_KEY, SHARDS_CONFIG_FILE, SHARDS_MOUNT, SHARDS_VOLUME, mount_read_only,
-};
+use crate::pod_layout::{CONFIG_FILE, PEERS_KEY, SHARDS_CONFIG_FILE, SHARDS_MOUNT, SHARDS_VOLUME, mount_read_only};
 use crate::store::members_secret;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
@@ -21,26 +19,19 @@ fn is_member(store: &ValidStore) -> bool {
     store.spec.has_shards() && store.group.is_some()
 }
 
-/// The path of the configuration file in a pod.
-pub(in crate::store) fn config_path(store: &ValidStore) -> String {
-    format!("{CONFIG_MOUNT}/{}", if is_member(store) { SHARDS_CONFIG_FILE } else { CONFIG_FILE })
+/// The name of the configuration file in a new pod.
+pub(in crate::store) fn config_file(store: &ValidStore) -> &'static str {
+    if is_member(store) { SHARDS_CONFIG_FILE } else { CONFIG_FILE }
 }
 
-/// The configuration files by name. After `spec.shards` is removed, its file stays until no pod needs it to restart.
-pub(in crate::store) fn config_files(store: &ValidStore, pods: &[Pod]) -> Vec<(String, String)> {
-    let mut files = vec![(CONFIG_FILE.to_owned(), ServerConfig { shards: None, ..store.config.clone() }.to_yaml())];
-    let is_read = pods.iter().any(|pod| members_secret::in_volume(SHARDS_VOLUME, pod.spec.as_ref()).is_some());
-    if store.spec.has_shards() || is_read {
-        let number = store.spec.shard_of.as_ref().map(|shard| shard.number.unsigned_abs());
-        let own = ShardsConfig { number, count: number.is_none().then_some(1), ..ShardsConfig::default() };
-        let secret_file = Some(format!("{SHARDS_MOUNT}/{PEERS_KEY}").into());
-        let shards = ShardsConfig { secret_file, ..store.config.shards.clone().unwrap_or(own) };
-        files.push((
-            SHARDS_CONFIG_FILE.to_owned(),
-            ServerConfig { shards: Some(shards), ..store.config.clone() }.to_yaml(),
-        ));
-    }
-    files
+/// The text of the configuration file `name`. Pods may still read the file of shards after `spec.shards` is removed.
+pub(in crate::store) fn config_text(store: &ValidStore, name: &str) -> String {
+    let number = store.spec.shard_of.as_ref().map(|shard| shard.number.unsigned_abs());
+    let own = ShardsConfig { number, count: number.is_none().then_some(1), ..ShardsConfig::default() };
+    let secret_file = Some(format!("{SHARDS_MOUNT}/{PEERS_KEY}").into());
+    let shards = ShardsConfig { secret_file, ..store.config.shards.clone().unwrap_or(own) };
+
+    ServerConfig { shards: (name == SHARDS_CONFIG_FILE).then_some(shards), ..store.config.clone() }.to_yaml()
 }
 
 /// The name of the Secret of the shards. Like the Secret of the members, it keeps the name that the pods have.

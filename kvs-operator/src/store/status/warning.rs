@@ -9,7 +9,7 @@ use crate::crd::{ConditionType, KvsStore, PodMonitorMode, ServiceType, Spread, W
 use crate::names;
 use crate::runtime::condition::ConditionValue;
 use crate::runtime::reporter::Event;
-use crate::store::apply::NameConflict;
+use crate::store::apply::{NameConflict, Outcome};
 use crate::store::growth::is_too_large;
 use crate::store::hand_over::standby_name;
 use crate::store::observe::Observed;
@@ -21,12 +21,7 @@ use crate::store::validate::ValidStore;
 pub(super) struct Warnings(Vec<(&'static str, String)>);
 
 impl Warnings {
-    pub(super) fn find(
-        store: &ValidStore,
-        observed: &Observed,
-        conflicts: &[NameConflict],
-        is_crd_outdated: bool,
-    ) -> Self {
+    pub(super) fn find(store: &ValidStore, observed: &Observed, outcome: &Outcome, is_crd_outdated: bool) -> Self {
         let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
         if let Some(release) = old_release::of_group(store, observed) {
             warnings.push((reasons::IMAGE_TOO_OLD, old_release::advice(store, &release)));
@@ -41,12 +36,19 @@ impl Warnings {
                     Prometheus operator, or set it to Auto";
             warnings.push(("NoPodMonitors", text.to_owned()));
         }
-        for NameConflict { kind, name, .. } in conflicts.iter().filter(|conflict| !conflict.blocks()) {
+        for NameConflict { kind, name, .. } in outcome.conflicts.iter().filter(|conflict| !conflict.blocks()) {
             let text = format!(
                 "{kind} {name} already exists and is not managed by this store; delete or rename it, or disable the field that \
              needs it"
             );
             warnings.push(("NameTaken", text));
+        }
+        if let Some(error) = &outcome.check_failure {
+            let text = format!(
+                "the store runs, but the operator can't check or change its resources: {}",
+                error.stable_message()
+            );
+            warnings.push(("CheckFailed", text));
         }
         if is_crd_outdated {
             let text = "the cluster's CRD of KvsStore is older than the operator, so a part of the status is lost; install the \

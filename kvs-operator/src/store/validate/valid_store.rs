@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, Volume, VolumeMount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
+use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
 use kvs_resources::image::pull_policy;
 use kvs_resources::pods::base;
 
 use crate::crd::{
-    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, SecretKeyRef,
+    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStore, KvsStoreSpec, ReconcilePolicy, SecretKeyRef,
 };
 use crate::names;
 use crate::pod_layout::{AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TLS_MOUNT, TLS_VOLUME, mount_read_only};
@@ -71,6 +72,11 @@ impl ValidStore {
     pub(crate) fn with_image(&self, image: &str) -> Self {
         let image_pull_policy = pull_policy(&self.spec, image);
         Self { image: image.to_owned(), image_pull_policy, ..self.clone() }
+    }
+
+    /// The key of the store in the operator's caches.
+    pub(crate) fn reference(&self) -> ObjectRef<KvsStore> {
+        ObjectRef::new(&self.name).within(&self.namespace)
     }
 
     /// Whether all clients must use TLS.

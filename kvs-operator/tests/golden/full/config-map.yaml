@@ -1,6 +1,6 @@
 apiVersion: v1
 data:
-  config.yaml: |
+  d01ff7ac0b4381da.config.yaml: |
     addr: 0.0.0.0:4000
     adminAddr: 0.0.0.0:9090
     engine: kvs
@@ -18,7 +18,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 7ff93870e6d3844f
+    kvs.aryavarth.io/applied-hash: b154398046526e90
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders

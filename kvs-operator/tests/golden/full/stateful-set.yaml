@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 219823ed27cda889
-    kvs.aryavarth.io/template-hash: f829f223a31fab42
+    kvs.aryavarth.io/applied-hash: aa7462d2f23eb6d4
+    kvs.aryavarth.io/template-hash: f605c64ace723777
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -131,6 +131,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: d01ff7ac0b4381da.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
   updateStrategy:

@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 371484ee192ef486
-    kvs.aryavarth.io/template-hash: 125534b66454a050
+    kvs.aryavarth.io/applied-hash: 3d4aad6cc410f28f
+    kvs.aryavarth.io/template-hash: 8ae11ebb73469ce8
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -123,6 +123,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: cf61bbe38e65ab9b.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
   updateStrategy:

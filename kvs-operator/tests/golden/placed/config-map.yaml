@@ -1,6 +1,6 @@
 apiVersion: v1
 data:
-  config.yaml: |
+  a55c81daf1dc0b07.config.yaml: |
     addr: 0.0.0.0:4000
     adminAddr: 0.0.0.0:9090
     engine: kvs
@@ -17,7 +17,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: b554fb8f97f484b0
+    kvs.aryavarth.io/applied-hash: 70d4ab6186238027
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders

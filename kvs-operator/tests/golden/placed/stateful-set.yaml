@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 21368effe476f993
-    kvs.aryavarth.io/template-hash: 2fe1b7738795cb23
+    kvs.aryavarth.io/applied-hash: 0ec5f6cfeb64cbd4
+    kvs.aryavarth.io/template-hash: 1d43f99a31d048fc
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -159,6 +159,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: a55c81daf1dc0b07.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
       - name: tls

@@ -1,6 +1,6 @@
 apiVersion: v1
 data:
-  config.yaml: |
+  9e4f08436f345d0e.config.yaml: |
     addr: 0.0.0.0:4000
     adminAddr: 0.0.0.0:9090
     engine: kvs
@@ -19,7 +19,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: f33d93e0cf31c467
+    kvs.aryavarth.io/applied-hash: 682fefbb9719f885
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders

@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 71e29e2cdc14e839
-    kvs.aryavarth.io/template-hash: 60b1522412e86fac
+    kvs.aryavarth.io/applied-hash: d523962b643efcf5
+    kvs.aryavarth.io/template-hash: 5fea67e6281a145e
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -129,6 +129,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: 9e4f08436f345d0e.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
       - name: auth

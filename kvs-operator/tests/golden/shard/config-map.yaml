@@ -1,17 +1,6 @@
 apiVersion: v1
 data:
-  config.yaml: |
-    addr: 0.0.0.0:4000
-    adminAddr: 0.0.0.0:9090
-    engine: kvs
-    dataDir: /var/lib/kvs/data
-    pool: inline
-    store: shop/orders-s1
-    terminationLog: /dev/termination-log
-    log:
-      level: info
-      format: auto
-  shard.yaml: |
+  1c5a93e0740ea8ca.shard.yaml: |
     addr: 0.0.0.0:4000
     adminAddr: 0.0.0.0:9090
     engine: kvs
@@ -28,7 +17,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 0222b51f0146f8bf
+    kvs.aryavarth.io/applied-hash: 5d002084d266a6e5
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders-s1

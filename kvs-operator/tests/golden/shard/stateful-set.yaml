@@ -2,9 +2,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 839271066b203386
+    kvs.aryavarth.io/applied-hash: 3a5978b7963381f0
     kvs.aryavarth.io/members: '1'
-    kvs.aryavarth.io/template-hash: ba1c6c8fa1090b38
+    kvs.aryavarth.io/template-hash: a91365e891c83864
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders-s1
@@ -189,6 +189,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: 1c5a93e0740ea8ca.shard.yaml
+            path: shard.yaml
           name: orders-s1-config
         name: config
       - name: kvs-peers

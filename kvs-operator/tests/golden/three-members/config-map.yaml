@@ -1,6 +1,6 @@
 apiVersion: v1
 data:
-  config.yaml: |
+  cf61bbe38e65ab9b.config.yaml: |
     addr: 0.0.0.0:4000
     adminAddr: 0.0.0.0:9090
     engine: kvs
@@ -14,7 +14,7 @@ data:
 kind: ConfigMap
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: fd652a24eec5cc10
+    kvs.aryavarth.io/applied-hash: db1cb46730f95c98
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders

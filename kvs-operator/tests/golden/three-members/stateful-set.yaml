@@ -2,9 +2,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 83a6d22902e51004
+    kvs.aryavarth.io/applied-hash: 116f99eb54811f88
     kvs.aryavarth.io/members: '3'
-    kvs.aryavarth.io/template-hash: e1c2f61c761ffa1b
+    kvs.aryavarth.io/template-hash: 2f1a1727c8634b17
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -179,6 +179,9 @@ spec:
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: cf61bbe38e65ab9b.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
       - name: kvs-peers

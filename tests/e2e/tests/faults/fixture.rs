@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::PersistentVolume;
@@ -21,6 +22,7 @@ use kvs_e2e::namespace::Namespace;
 use kvs_e2e::operator_process::{OperatorProcess, Options};
 use kvs_e2e::proxy::Proxy;
 use kvs_e2e::store::Store;
+use regex::Regex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -237,9 +239,13 @@ impl Fixture {
         }
         mask_hashes(&mut normalized);
         let text = serde_json::to_string_pretty(&normalized).map_err(unreadable)?;
-        Ok(text.replace(&self.namespace.name, "NAMESPACE"))
+        Ok(CONFIG_KEY.replace_all(&text, "HASH.$1").replace(&self.namespace.name, "NAMESPACE"))
     }
 }
+
+/// The key of a configuration file. Its hash depends on the name of the namespace.
+static CONFIG_KEY: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"[0-9a-f]{16}\.(\w+\.yaml)").expect("the pattern is valid"));
 
 /// The quota forbids pods, so each running store misses its deadline at some time. Masks the difference that this
 /// makes to a condition.

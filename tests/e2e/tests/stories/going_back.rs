@@ -76,7 +76,7 @@ async fn wait_for_equal_settings(store: &Store) -> TestResult {
         let mut settings = Vec::new();
         for name in names {
             let pod = store.pods().get(name).await.map_err(Failure::kubernetes("reading a pod"))?;
-            let file = ServerProcess::of(&pod)?.root().join("etc/kvs/config.yaml");
+            let file = ServerProcess::of(&pod)?.root().join("etc/kvs/shard.yaml");
             settings.push(fs::read_to_string(file).map_err(Failure::io("reading the settings"))?);
         }
         settings.dedup();

@@ -59,6 +59,7 @@ mod shards;
 mod standby;
 mod strategy;
 mod validation;
+mod webhook;
 
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -173,6 +174,12 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_rollout_that_has_stopped_fails_no_connection", rollout::stays_stopped).with_limit(PAGE_LIMIT),
         Test::new("a_rollout_waits_longer_after_a_kill_for_memory", rollout::outlasts_a_kill).with_limit(PAGE_LIMIT),
         Test::new("a_rollout_stops_at_the_first_shard", rollout::stops_at_the_first_shard),
+        Test::new("a_rollout_keeps_the_configuration_of_old_pods", rollout::keeps_the_configuration),
+        Test::new("a_rollout_is_reverted_one_voter_at_a_time", rollout::reverts_one_voter_at_a_time)
+            .with_limit(PAGE_LIMIT),
+        Test::new("a_rollout_stops_at_an_eviction", rollout::stops_at_an_eviction).with_limit(PAGE_LIMIT),
+        Test::new("a_rollout_of_a_low_memory_limit_is_refused", rollout::refuses_a_low_memory_limit),
+        Test::new("a_webhook_that_is_away_only_causes_a_warning", webhook::only_warns),
         Test::new("a_lost_pod_does_not_get_a_wrong_image", group_faults::pod_is_lost_beside_a_wrong_image),
         Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),
         Test::new("a_revert_ends_a_rollout_whose_pod_never_started", group_faults::pod_never_starts),

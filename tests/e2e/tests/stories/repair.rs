@@ -132,7 +132,8 @@ async fn wait_for_restored_revision(store: &Store) -> TestResult {
     .await
 }
 
-/// Checks that the operator writes nothing for `OBSERVATION_PERIOD`. First checks that the audit log contains the
+/// Checks that the operator writes nothing for `OBSERVATION_PERIOD`, and that a reconcile reads no managed resource
+/// but the StatefulSet. First checks that the audit log contains the
 /// operator's earlier writes, so that a broken log can't pass the test.
 async fn check_no_writes(store: &Store, test_start: Position) -> TestResult {
     let audit = &store.namespace.cluster.audit;
@@ -142,10 +143,21 @@ async fn check_no_writes(store: &Store, test_start: Position) -> TestResult {
     for expected in ["patch statefulsets orders", "patch services orders", "patch kvsstores/status orders"] {
         assert!(earlier.iter().any(|write| write == expected), "the log lacks '{expected}': {earlier:?}");
     }
+    store.namespace.kubectl(["annotate", "kvsstore/orders", "example.com/reconcile=now"]).succeed().await?;
     sleep(OBSERVATION_PERIOD).await;
     let later = writes(begin)?;
     assert!(later.is_empty(), "a healthy store was written to: {later:?}");
-    Ok(())
+
+    let live_reads =
+        ["get kvsstores orders", "get statefulsets orders", "list pods ", "get persistentvolumeclaims data-orders-0"];
+    until("the annotation has caused a reconcile", REPAIR_LIMIT, async || {
+        let requests = audit.operator_requests(begin)?.into_iter().filter(|it| it.namespace == store.namespace.name);
+        let actions: Vec<String> =
+            requests.map(|request| request.action).filter(|it| !it.starts_with("get secrets")).collect();
+        assert!(actions.iter().all(|action| live_reads.contains(&action.as_str())), "{actions:?}");
+        if actions.len() >= live_reads.len() { Ok(()) } else { Err(NotYet(format!("{actions:?}"))) }
+    })
+    .await
 }
 
 async fn stateful_set(store: &Store) -> Result<StatefulSet, Failure> {

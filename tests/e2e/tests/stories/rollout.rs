@@ -12,6 +12,7 @@ use kvs_e2e::store::{READY_LIMIT, Store, condition, is_ready};
 use kvs_e2e::{Failure, NotYet, repository, until};
 use serde_json::{Value, json};
 
+use super::access::secret;
 use super::encryption::{client, count};
 use super::group::{first_with_role, wait_for_voters, with_three_members};
 use super::incidents::wait_until_degraded;
@@ -47,14 +48,9 @@ impl Agent {
             python.args(["/usr/bin/python3", "-c", SILENT_LISTENER, &host, &port.to_string()]).start()?;
         endpoint.next_line().await?;
 
-        let agent = json!({
-            "name": "agent",
-            "image": store.read().await?.data["status"]["image"],
-            "command": ["/kvs-client", "--addr", format!("{host}:{port}"), "--timeout", seconds.to_string(), "get", "x"],
-            "securityContext": {
-                "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true,
-            },
-        });
+        let command =
+            json!(["/kvs-client", "--addr", format!("{host}:{port}"), "--timeout", seconds.to_string(), "get", "x"]);
+        let agent = sidecar(store, command).await?;
         Ok(Self { pod_template: json!({"spec": {"containers": [agent]}}), _endpoint: endpoint })
     }
 }
@@ -96,12 +92,7 @@ pub(super) async fn stays_stopped(namespace: Namespace) -> TestResult {
     assert_eq!(only_pod_with_agent(&store).await?, failed);
 
     let leader = first_with_role(&store, "Leader").await?;
-    namespace.kubectl(["delete", "pod", &leader]).limit(READY_LIMIT).succeed().await?;
-    until("the lost pod is ready again", READY_LIMIT, async || {
-        let pod = store.pods().get(&leader).await.map_err(Failure::kubernetes("reading a pod"))?;
-        if is_ready(&pod) { Ok(()) } else { Err(NotYet("it is not ready".into())) }
-    })
-    .await?;
+    replace(&store, &leader).await?;
     assert_eq!(only_pod_with_agent(&store).await?, failed);
 
     let before = uids(&store).await?;
@@ -161,6 +152,136 @@ pub(super) async fn stops_at_the_first_shard(namespace: Namespace) -> TestResult
     store.ready().await.map(drop)
 }
 
+/// A wrong token file stops the rollout at one pod. A lost pod returns with the configuration that works.
+pub(super) async fn keeps_the_configuration(namespace: Namespace) -> TestResult {
+    let store = open_with_token(&namespace).await?;
+    let connections = client(&store, "").await?;
+    let tokens = "tokens: [{name: app, role: readwrite, token: 0123456789abcdef0123456789abcdef}]";
+    secret(&namespace, "misspelled", &[("token", tokens)]).await?;
+
+    let before = uids(&store).await?;
+    let reference = json!({"name": "misspelled", "key": "token"});
+    patch(&store, json!({"auth": {"mode": "Token", "generateToken": null, "tokenSecretRef": reference}})).await?;
+    wait_until_degraded(&store, "ConfigurationRefused").await?;
+
+    let leader = first_with_role(&store, "Leader").await?;
+    let is_old_follower = |pod: &Pod| before.contains(&pod.metadata.uid) && pod.name_any() != leader;
+    let follower = pods(&store).await?.into_iter().find(is_old_follower).expect("only one pod was replaced");
+    // The pod is the second voter, so the store does not serve until it has returned.
+    let served = count(connections).await?;
+    replace(&store, &follower.name_any()).await?;
+    let connections = client(&store, "").await?;
+
+    patch(&store, json!({"auth": {"mode": "None", "generateToken": true, "tokenSecretRef": null}})).await?;
+    wait_for_voters(&store, 3).await?;
+    eprintln!("    {served} and {} connections, none failed", count(connections).await?);
+    Ok(())
+}
+
+/// The sidecars of two pods fail, while their servers vote. The revert stops one of these servers at a time.
+pub(super) async fn reverts_one_voter_at_a_time(namespace: Namespace) -> TestResult {
+    let store = open_with_token(&namespace).await?;
+    let connections = client(&store, "").await?;
+    let agent = Agent::exiting_after(&store, u8::MAX).await?;
+
+    patch(&store, json!({"podTemplate": agent.pod_template, "update": {"minReadySeconds": 20}})).await?;
+    wait_for_two_agents(&store, "are ready", is_ready).await?;
+    drop(agent);
+    wait_for_two_agents(&store, "crash", |pod| json!(pod.status).to_string().contains("CrashLoopBackOff")).await?;
+
+    let before = uids(&store).await?;
+    patch(&store, json!({"podTemplate": null})).await?;
+    until("no pod has the sidecar", 2 * READY_LIMIT, async || {
+        let pods = pods(&store).await?;
+        let is_untouched = |pod: &Pod| before.contains(&pod.metadata.uid) && pod.metadata.deletion_timestamp.is_none();
+        assert!(pods.iter().filter(|pod| is_untouched(pod) || is_ready(pod)).count() >= 2, "two voters are away");
+        if pods.iter().any(has_agent) { Err(NotYet("one has it".into())) } else { Ok(()) }
+    })
+    .await?;
+    wait_for_voters(&store, 3).await?;
+    eprintln!("    {} connections, none failed", count(connections).await?);
+    Ok(())
+}
+
+/// A sidecar fills its `emptyDir`, so the node evicts the first new pod. Its successor waits twice as long.
+pub(super) async fn stops_at_an_eviction(namespace: Namespace) -> TestResult {
+    let store = open_with_token(&namespace).await?;
+    let connections = client(&store, "").await?;
+    let before = uids(&store).await?;
+
+    let mut agent = sidecar(&store, json!(["/kvs-server", "--addr=127.0.0.1:4100", "--data-dir=/buffer/data"])).await?;
+    agent["volumeMounts"] = json!([{"name": "buffer", "mountPath": "/buffer"}]);
+    let pod = json!({"containers": [agent], "volumes": [{"name": "buffer", "emptyDir": {"sizeLimit": "1Ki"}}]});
+    patch(&store, json!({"podTemplate": {"spec": pod}, "update": {"minReadySeconds": 200}})).await?;
+
+    let message = wait_for_message(&store, "Degraded", "was evicted").await?;
+    assert!(message.contains("buffer"), "{message}");
+    wait_for_message(&store, "Progressing", "has been ready for 400 s").await?;
+
+    patch(&store, json!({"podTemplate": null, "update": {"minReadySeconds": 0}})).await?;
+    wait_for_voters(&store, 3).await?;
+    assert_eq!(uids(&store).await?.intersection(&before).count(), 2);
+    eprintln!("    {} connections, none failed", count(connections).await?);
+    Ok(())
+}
+
+/// A memory limit that is too low reaches no pod.
+pub(super) async fn refuses_a_low_memory_limit(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    store.apply("{}").await?;
+    store.ready().await?;
+    let before = uids(&store).await?;
+
+    patch(&store, json!({"resources": {"limits": {"memory": "12Mi"}}})).await?;
+    wait_for_message(&store, "SpecAccepted", "set at least 32Mi").await?;
+    patch(&store, json!({"resources": null})).await?;
+    store.ready().await?;
+    assert_eq!(uids(&store).await?, before);
+    Ok(())
+}
+
+/// Three members, and the Secret that `client` needs.
+async fn open_with_token(namespace: &Namespace) -> Result<Store, Failure> {
+    let store = namespace.store("orders");
+    store.apply("{replicas: 3, auth: {mode: None, generateToken: true}}").await?;
+    wait_for_voters(&store, 3).await?;
+    Ok(store)
+}
+
+/// Deletes a pod, and waits until its successor is ready.
+async fn replace(store: &Store, name: &str) -> TestResult {
+    store.namespace.kubectl(["delete", "pod", name]).limit(READY_LIMIT).succeed().await?;
+    until("the lost pod is ready again", READY_LIMIT, async || {
+        let pod = store.pods().get(name).await.map_err(Failure::kubernetes("reading a pod"))?;
+        if is_ready(&pod) { Ok(()) } else { Err(NotYet("it is not ready".into())) }
+    })
+    .await
+}
+
+async fn wait_for_two_agents(store: &Store, state: &str, is_in_state: fn(&Pod) -> bool) -> TestResult {
+    until(format!("two pods with the sidecar {state}"), 2 * READY_LIMIT, async || {
+        let count = pods(store).await?.iter().filter(|pod| has_agent(pod) && is_in_state(pod)).count();
+        if count == 2 { Ok(()) } else { Err(NotYet(format!("{count} pods"))) }
+    })
+    .await
+}
+
+/// The container `agent`, which runs a program of the server's image.
+async fn sidecar(store: &Store, command: Value) -> Result<Value, Failure> {
+    Ok(json!({
+        "name": "agent",
+        "image": store.read().await?.data["status"]["image"],
+        "command": command,
+        "securityContext": {
+            "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true,
+        },
+    }))
+}
+
+fn has_agent(pod: &Pod) -> bool {
+    pod.spec.as_ref().is_some_and(|spec| spec.containers.len() > 1)
+}
+
 /// Makes the server of a pod hold more requests than its memory limit allows.
 async fn exhaust_memory(namespace: &Namespace, pod: &Pod) -> TestResult {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or_default();
@@ -195,7 +316,6 @@ async fn uids(store: &Store) -> Result<BTreeSet<Option<String>>, Failure> {
 }
 
 async fn only_pod_with_agent(store: &Store) -> Result<String, Failure> {
-    let has_agent = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.containers.len() > 1);
     let mut names: Vec<String> = pods(store).await?.into_iter().filter(has_agent).map(|pod| pod.name_any()).collect();
 
     assert_eq!(names.len(), 1, "{names:?}");
