@@ -5,7 +5,6 @@
 //! the store is left behind. If the store does not become Ready, the last line of the output gives the cause from the
 //! store's conditions.
 
-use std::hash::{BuildHasher, RandomState};
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
@@ -45,7 +44,7 @@ pub(crate) async fn run(client: Client, arguments: SelftestArguments, print: imp
     let limit = Duration::from_secs(arguments.timeout_seconds);
     let stores = Api::<KvsStore>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client, &namespace);
-    let name = format!("selftest-{:08x}", RandomState::new().hash_one(Instant::now()) >> 32);
+    let name = format!("selftest-{:08x}", fastrand::u32(..));
     let storage = Storage {
         size: arguments.storage_size,
         storage_class_name: arguments.storage_class.filter(|class| !class.is_empty()),

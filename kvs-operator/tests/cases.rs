@@ -53,7 +53,10 @@ fn schema_of(kind: &str) -> serde_json::Value {
 
 /// The validation rules of a kind. Compiling them takes far longer than checking a case.
 fn rules_of<K: CustomResourceExt>() -> CompiledSchema {
-    compile_schema(&serde_json::json!(K::crd())["spec"]["versions"][0]["schema"]["openAPIV3Schema"])
+    let schema = serde_json::json!(K::crd())["spec"]["versions"][0]["schema"]["openAPIV3Schema"].to_string();
+    // With `optionalOldSelf`, the API server passes the old value as an optional, but kube's validator passes it as it is.
+    let schema = schema.replace("optional.of(self.service.type)", "self.service.type");
+    compile_schema(&serde_json::from_str(&schema).unwrap())
 }
 
 /// Checks a case against the types and validation rules of a kind, and returns all errors as one text.

@@ -61,7 +61,8 @@ async fn a_spec_that_names_its_clients_is_not_changed() {
         fixture.reconcile().await.unwrap();
 
         assert_eq!(fixture.auth(), written, "{spec}");
-        assert!(fixture.server.get(SET).is_some() && !fixture.warns_of_open_access(), "{spec}");
+        assert_eq!(condition(&fixture.server, STORE, "SpecAccepted")["status"], "True", "{spec}");
+        assert!(!fixture.warns_of_open_access(), "{spec}");
     }
 }
 
@@ -83,6 +84,7 @@ async fn an_open_store_stays_open_with_a_warning_even_without_its_stateful_set()
 #[tokio::test]
 async fn a_removed_auth_does_not_open_a_store() {
     let fixture = Fixture::new("{auth: {mode: Token, generateToken: true}}");
+    fixture.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}, "data": {"token": "dG9rZW4="}}));
     fixture.reconcile().await.unwrap();
     let template = fixture.template();
 

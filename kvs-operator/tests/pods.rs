@@ -183,6 +183,12 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
     assert!(min_domains >= Some(5), "with fewer domains, two members could share one");
 }
 
+/// The variable that tells a single server whether its store has served.
+fn has_data() -> serde_json::Value {
+    let key = serde_json::json!({"name": "orders-config", "key": "has-data", "optional": true});
+    serde_json::json!({"name": "KVS_HAS_DATA", "valueFrom": {"configMapKeyRef": key}})
+}
+
 #[test]
 fn the_limits_of_a_request_reach_the_server_as_variables() {
     let set = stateful_set(
@@ -192,6 +198,7 @@ fn the_limits_of_a_request_reach_the_server_as_variables() {
         &Observed::default(),
     );
     let variables = serde_json::json!([
+        has_data(),
         {"name": "KVS_MAX_CHANGE_BYTES", "value": "33554432"},
         {"name": "KVS_MAX_SCRIPT_MS", "value": "9000"},
         {"name": "KVS_CACHE_MAX_DATA_BYTES", "value": "1073741824"},
@@ -214,10 +221,10 @@ fn only_a_written_rule_for_keys_without_an_expiry_reaches_the_server() {
         serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"].take()
     };
     let databases = serde_json::json!({"name": "KVS_CACHE_DATABASES", "value": "1"});
-    assert_eq!(variables("{cache: {databases: [1]}}"), serde_json::json!([databases]));
+    assert_eq!(variables("{cache: {databases: [1]}}"), serde_json::json!([has_data(), databases]));
     assert_eq!(
         variables("{cache: {databases: [1], onlyExpiring: false}}"),
-        serde_json::json!([{"name": "KVS_CACHE_ONLY_EXPIRING", "value": "false"}, databases])
+        serde_json::json!([has_data(), {"name": "KVS_CACHE_ONLY_EXPIRING", "value": "false"}, databases])
     );
 }
 

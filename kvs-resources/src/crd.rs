@@ -395,7 +395,7 @@ impl KvsStoreSpec {
     /// Whether the spec decides who can use the store. A further shard follows its store.
     pub fn names_its_clients(&self) -> bool {
         let has_mode = self.auth.as_ref().is_some_and(|auth| auth.mode.is_some());
-        let is_mutual = self.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
+        let is_mutual = self.tls.as_ref().is_some_and(Tls::is_mutual);
         has_mode || is_mutual || self.shard_of.is_some()
     }
 

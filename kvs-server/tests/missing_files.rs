@@ -152,3 +152,16 @@ fn sled_reports_missing_files() {
     assert!(reason.contains("sled/db"), "{reason}");
     until("the log says what to do", || server.log().contains("kvs-client export FILE").then_some(()));
 }
+
+#[test]
+fn a_store_that_has_had_data_refuses_an_empty_directory_each_time() {
+    let here = tempdir().unwrap();
+    for _ in 0..2 {
+        let mut server = support::command();
+        server.current_dir(here.path()).args(["--addr", "127.0.0.1:0"]).env("KVS_HAS_DATA", "true");
+        let (code, _, error) = support::output(&mut server);
+
+        assert_eq!(code, Some(74), "{error}");
+        assert!(error.contains("kubectl kvs restore") && error.contains("start empty"), "{error}");
+    }
+}

@@ -95,8 +95,9 @@ spec:
                       rule: '!self.endsWith(''m'') || oldSelf == optional.of(self)'
                   restoreIfEmpty:
                     description: |-
-                      If true, a store without volumes first restores latest from this archive. It starts empty only if the archive is
-                      empty, and otherwise waits and says why. spec.bootstrap takes precedence. Setting the field restarts no pod.
+                      Whether a store without volumes first restores latest from this archive. Defaults to true. The store then starts
+                      empty only if the archive is empty, and otherwise waits and says why. spec.bootstrap takes precedence. A change
+                      restarts no pod.
                     type: boolean
                   target:
                     description: |-
@@ -256,7 +257,9 @@ spec:
                 - target
                 type: object
               auth:
-                description: 'Authentication of clients. Unset: every client that can reach the store can read and write all keys.'
+                description: |-
+                  Authentication of clients. If a new store has neither this field nor tls.mode Mutual, the operator writes
+                  {mode: Token, generateToken: true} here. {mode: None} admits every client that can reach the store.
                 properties:
                   extraTokenKeys:
                     description: |-
@@ -275,12 +278,10 @@ spec:
                     description: |-
                       If true, the operator creates the Secret NAME-token with a random token, and with the keys token, url, host and
                       port for applications. It does so in mode None too, so that applications can get the token before the store
-                      requires it.
+                      requires it. tokenSecretRef takes precedence.
                     type: boolean
                   mode:
-                    description: |-
-                      None: every client that can reach the store can read and write all keys. Token: clients authenticate with a
-                      token.
+                    description: How clients authenticate.
                     enum:
                     - None
                     - Token
@@ -316,8 +317,6 @@ spec:
                 x-kubernetes-validations:
                 - message: 'auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it, or set auth.generateToken'
                   rule: '!has(self.mode) || self.mode != ''Token'' || has(self.tokenSecretRef) || (has(self.generateToken) && self.generateToken)'
-                - message: auth must have either tokenSecretRef or generateToken
-                  rule: '!has(self.tokenSecretRef) || !has(self.generateToken) || !self.generateToken'
                 - message: 'auth.mode is required; add it, such as mode: Token'
                   rule: has(self.mode) || !(has(self.extraTokenKeys) || has(self.generateToken) || has(self.tokenSecretRef))
               bootstrap:
@@ -1441,7 +1440,7 @@ spec:
                     type: integer
                   type:
                     default: ClusterIP
-                    description: Type of the Service.
+                    description: Type of the Service. NodePort and LoadBalancer need auth.mode and tls.mode.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -1614,7 +1613,7 @@ spec:
                     - name
                     type: object
                   mode:
-                    description: 'Disabled: plain TCP. Server: TLS with a server certificate. Mutual: clients need a certificate, too.'
+                    description: Mode of TLS.
                     enum:
                     - Disabled
                     - Server
@@ -1702,6 +1701,9 @@ spec:
               rule: has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)
             - message: bootstrap is immutable; set it when you create the store
               rule: '!has(self.bootstrap) || has(oldSelf.bootstrap) && self.bootstrap == oldSelf.bootstrap'
+            - message: 'a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode; auth: {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted'
+              optionalOldSelf: true
+              rule: '!(has(self.service) && has(self.service.type) && self.service.type != ''ClusterIP'') || has(self.auth) && has(self.auth.mode) && has(self.tls) && has(self.tls.mode) || has(oldSelf.service) && has(oldSelf.service.type) && oldSelf.service.type == optional.of(self.service.type) && !(has(oldSelf.auth) && has(oldSelf.auth.mode) && has(oldSelf.tls) && has(oldSelf.tls.mode)) || has(self.bootstrap) && !has(oldSelf.engine)'
           status:
             default:
               observedGeneration: 0

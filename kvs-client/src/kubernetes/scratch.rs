@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::ListParams;
 use kvs_objects::archive::time;
-use kvs_resources::crd::{ConditionType, TlsMode};
+use kvs_resources::crd::{ConditionType, Tls};
 use kvs_resources::pods::Size;
 use kvs_resources::{names, reasons};
 use serde_json::{Value, json};
@@ -155,7 +155,7 @@ pub(super) fn spec(store: &StoreObject, bootstrap: Value, shards: Option<u32>) -
     // The certificate lacks the names of the scratch store, so its shards would not start. Only forwarded ports reach
     // it, and a token takes the place of client certificates.
     remove(&mut spec, "tls");
-    let is_mutual = store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
+    let is_mutual = store.spec.tls.as_ref().is_some_and(Tls::is_mutual);
     if is_mutual || store.json().is_null() {
         spec["auth"] = json!({"mode": "Token", "generateToken": true});
     } else if spec["auth"]["mode"].is_null() {

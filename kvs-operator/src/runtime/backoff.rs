@@ -4,7 +4,6 @@
 //! change of the object triggers a reconcile at once.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -87,10 +86,7 @@ fn exponential(first: Duration, failures: u32) -> Duration {
 /// A random duration between `time / 2` and `time`, so that objects that failed together are not retried together.
 #[must_use]
 pub(crate) fn jittered(time: Duration) -> Duration {
-    // Each RandomState has random keys. This is random enough for jitter, and needs no further dependency.
-    let share = RandomState::new().hash_one(time) % 1000;
-    let thousandths = u32::try_from(500 + share / 2).unwrap_or(1000);
-    time.saturating_mul(thousandths) / 1000
+    time.saturating_mul(fastrand::u32(500..1000)) / 1000
 }
 
 #[cfg(test)]

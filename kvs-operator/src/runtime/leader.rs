@@ -7,7 +7,6 @@
 pub(crate) mod election;
 pub(crate) mod write_fence;
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -207,8 +206,7 @@ impl Term {
 pub(crate) fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
     match (pod_name, pod_uid) {
         (Some(name), Some(uid)) => format!("{name}_{uid}"),
-        // Each RandomState has its own random keys.
-        (name, _) => format!("{}_{:016x}", name.unwrap_or(names::OPERATOR), RandomState::new().hash_one(name)),
+        (name, _) => format!("{}_{:016x}", name.unwrap_or(names::OPERATOR), fastrand::u64(..)),
     }
 }
 

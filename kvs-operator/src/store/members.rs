@@ -98,7 +98,9 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let is_founded = observed.reports.group.is_some()
         || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED))
         || orphaned.is_some() && observed.claims.iter().any(|claim| claim.annotations().contains_key(names::FOUNDED));
-    ValidStore { members, group, is_founded, ..store }
+    let has_data =
+        observed.reports.is_serving || set.is_some_and(|set| set.annotations().contains_key(names::HAS_DATA));
+    ValidStore { members, group, is_founded, has_data, ..store }
 }
 
 /// Whether a scale-down removes this pod.

@@ -50,7 +50,7 @@
   reject: so write both auth.mode and tls.mode
 - title: an undecided external store changes otherwise
   before: {service: {type: NodePort}, bootstrap: {backupRef: {name: monday}}}
-  spec: {service: {type: NodePort}, replicas: 3}
+  spec: {service: {type: NodePort}, bootstrap: {backupRef: {name: monday}}, replicas: 3}
   accept: true
 - {title: another service type, before: {auth: {mode: None}, tls: {mode: Disabled}, service: {type: LoadBalancer}}, spec: {}, accept: true}
 - {title: a token is added, before: {}, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}

@@ -74,13 +74,17 @@ pub struct ServiceOptions {
 /// The rule of the spec that a user decides on authentication and TLS before a store is reachable from outside. A store
 /// that has had its type without that decision keeps it. A restore may copy such a store, and gets a token by default.
 pub(super) fn external_rule() -> Rule {
-    let has_modes = |spec: &str| format!("{spec}.?auth.?mode.hasValue() && {spec}.?tls.?mode.hasValue()");
-    let is_internal = "self.?service.?type.orValue('ClusterIP') == 'ClusterIP'";
-    let was_undecided = format!("oldSelf.?service.?type == self.?service.?type && !({})", has_modes("oldSelf"));
-    // Every stored spec has an engine.
-    let is_new_restore = "has(self.bootstrap) && !oldSelf.?engine.hasValue()";
+    let has = |spec: &str, part: &str, field: &str| format!("has({spec}.{part}) && has({spec}.{part}.{field})");
+    let has_modes = |spec: &str| format!("{} && {}", has(spec, "auth", "mode"), has(spec, "tls", "mode"));
 
-    let rule = format!("{is_internal} || {} || {was_undecided} || {is_new_restore}", has_modes("self"));
+    let is_external = format!("{} && self.service.type != 'ClusterIP'", has("self", "service", "type"));
+    let had_type =
+        format!("{} && oldSelf.service.type == optional.of(self.service.type)", has("oldSelf", "service", "type"));
+    let was_undecided = format!("{had_type} && !({})", has_modes("oldSelf"));
+    // Every stored spec has an engine.
+    let is_new_restore = "has(self.bootstrap) && !has(oldSelf.engine)";
+
+    let rule = format!("!({is_external}) || {} || {was_undecided} || {is_new_restore}", has_modes("self"));
     Rule::new(rule).optional_old_self(true).message(
         "a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode; auth: \
          {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted",

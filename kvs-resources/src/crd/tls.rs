@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
     "tls.allowPlain would admit clients without a certificate; use tls.mode Server until all clients use TLS"
 ))]
 pub struct Tls {
-    /// Disabled: plain TCP. Server: TLS with a server certificate. Mutual: clients need a certificate, too.
-    #[serde(default)]
-    pub mode: TlsMode,
+    /// Disabled or unset: plain TCP. Server: TLS with a server certificate. Mutual: clients need a certificate, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<TlsMode>,
 
     /// A Secret in the same namespace with tls.crt and tls.key. Mode Mutual also needs ca.crt.
     /// The server reloads a changed Secret without a restart.
@@ -36,18 +36,29 @@ pub struct Tls {
 }
 
 impl Tls {
+    /// Whether the server offers TLS.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.mode.is_some_and(|mode| mode != TlsMode::Disabled)
+    }
+
+    /// Whether clients need a certificate.
+    #[must_use]
+    pub fn is_mutual(&self) -> bool {
+        self.mode == Some(TlsMode::Mutual)
+    }
+
     /// Whether all clients must use TLS. Otherwise our own clients use none, because some members may still lack it.
     #[must_use]
     pub fn is_required(&self) -> bool {
-        self.mode == TlsMode::Mutual || self.mode == TlsMode::Server && self.allow_plain != Some(true)
+        self.is_mutual() || self.is_enabled() && self.allow_plain != Some(true)
     }
 }
 
 /// Mode of TLS.
-#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TlsMode {
     /// Plain TCP.
-    #[default]
     Disabled,
     /// TLS.
     Server,

@@ -97,7 +97,7 @@ pub const FIELDS: &[Field] = &[
     fixed(
         "allowUnauthenticated",
         "BOOL",
-        "false; true in the pod of a KvsStore",
+        "false, or true in the pod of a KvsStore",
         "allow clients without authentication on addresses other than loopback",
     ),
     fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),

@@ -4,7 +4,7 @@
 //! store names no Secrets, the connection uses plain TCP without a token.
 
 use k8s_openapi::api::core::v1::Secret;
-use kvs_resources::crd::{AuthMode, TlsMode};
+use kvs_resources::crd::{AuthMode, Tls};
 use kvs_resources::names;
 use kvs_resources::pod_layout::GENERATED_TOKEN_KEY;
 
@@ -26,7 +26,7 @@ impl NamedSecrets {
     pub(crate) fn of(store: &StoreObject) -> Self {
         // All shards use the Secrets of the first one.
         let owner = store.spec.shard_of.as_ref().map_or(store.name(), |whole| &whole.name);
-        let tls = store.spec.tls.as_ref().filter(|tls| tls.mode != TlsMode::Disabled);
+        let tls = store.spec.tls.as_ref().filter(|tls| tls.is_enabled());
         // cert-manager writes the certificate into a Secret whose name the operator chooses.
         let issued = tls.and_then(|tls| tls.issuer_ref.as_ref()).map(|_| names::tls_secret(owner));
         let certificate = tls.and_then(|tls| tls.secret_name.clone()).or(issued);
@@ -50,10 +50,10 @@ pub(super) async fn read(cluster: &Cluster, store: &StoreObject, flags: &Securit
         return Err(ClusterError::WrongState(cause));
     }
     let NamedSecrets { certificate, token } = NamedSecrets::of(store);
-    let is_mutual = store.spec.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Mutual);
+    let is_mutual = store.spec.tls.as_ref().is_some_and(Tls::is_mutual);
     let mut secrets = Secrets::default();
     if let Some(name) = certificate
-        && store.spec.tls.as_ref().is_some_and(|tls| tls.is_required())
+        && store.spec.tls.as_ref().is_some_and(Tls::is_required)
         && (flags.tls_ca.is_none() || (is_mutual && flags.tls_cert.is_none()))
     {
         let secret = get(cluster, &name).await?;

@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PodSpec};
+use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_yaml::Mapping;
 
 use super::config_hash;
 use super::template_version::TemplateVersion;
 use crate::names;
-use crate::pod_layout::{CONFIG_FILE, CONFIG_MOUNT, FOUNDED_KEY, SHARDS_CONFIG_FILE};
+use crate::pod_layout::{CONFIG_FILE, CONFIG_MOUNT, FOUNDED_KEY, HAS_DATA_KEY, SHARDS_CONFIG_FILE};
 use crate::store::group::server_of;
 use crate::store::observe::Observed;
 use crate::store::shards;
@@ -45,6 +46,9 @@ pub(super) fn build(store: &ValidStore, observed: &Observed, set: &StatefulSet) 
     }
     if store.is_founded {
         data.insert(FOUNDED_KEY.to_owned(), "true".to_owned());
+    }
+    if set.annotations().contains_key(names::HAS_DATA) {
+        data.insert(HAS_DATA_KEY.to_owned(), "true".to_owned());
     }
 
     let metadata = store.metadata(names::config_map(&store.name));

@@ -12,14 +12,14 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
-use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
+use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, HAS_DATA_VARIABLE, PEER_PORT};
 
 use super::template_version::TemplateVersion;
 use super::{config_map, placement};
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME,
-    FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
+    FOUNDED_KEY, HAS_DATA_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
     SERVER_CONTAINER, mount, mount_read_only,
 };
 use crate::quantity::Amount;
@@ -56,7 +56,7 @@ pub(super) fn build(
         }),
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
-            containers: vec![container(store)],
+            containers: vec![container(store, version)],
             volumes: Some(volumes(store, config_volume(store, config_hash, version), &observed.members_secret(store))),
             affinity: placement::affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
@@ -72,13 +72,16 @@ pub(super) fn build(
     store.pod_overrides.apply_to(template)
 }
 
-fn container(store: &ValidStore) -> Container {
+fn container(store: &ValidStore, version: TemplateVersion) -> Container {
     let mut env = Vec::new();
     if store.group.is_some() {
-        env.extend([pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)));
+        let founded = from_config_map(store, "KVS_REPLICATION_FOUNDED", FOUNDED_KEY);
+        env.extend([pod_name(), founded].into_iter().chain(round_trip(store)).chain(short_names(store)));
         let archived =
             EnvVar { name: "KVS_REPLICATION_ARCHIVED".to_owned(), value: Some("true".to_owned()), value_from: None };
         env.extend(store.spec.archive.is_some().then_some(archived));
+    } else if version == TemplateVersion::Current {
+        env.push(from_config_map(store, HAS_DATA_VARIABLE, HAS_DATA_KEY));
     }
     env.extend(request_limits(store));
     Container {
@@ -129,13 +132,13 @@ fn pod_name() -> EnvVar {
     EnvVar { name: NAME_VARIABLE.to_owned(), value: None, value_from }
 }
 
-/// The environment variable that tells a starting server whether its Raft group already exists. The value comes from
+/// The environment variable that tells a starting server whether its store already exists. The value comes from
 /// the ConfigMap, so that it can change without restarting the pods.
-fn founded(store: &ValidStore) -> EnvVar {
-    let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
+fn from_config_map(store: &ValidStore, variable: &str, key: &str) -> EnvVar {
+    let (name, key) = (names::config_map(&store.name), key.to_owned());
     let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
     let value_from = Some(EnvVarSource { config_map_key_ref, ..EnvVarSource::default() });
-    EnvVar { name: "KVS_REPLICATION_FOUNDED".to_owned(), value: None, value_from }
+    EnvVar { name: variable.to_owned(), value: None, value_from }
 }
 
 /// The environment variable with the round trip between members.

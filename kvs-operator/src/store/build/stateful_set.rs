@@ -4,6 +4,8 @@
 //! later therefore starts with the store's original size and metadata. `volumes.rs` and `claim_metadata.rs` then
 //! update that PVC.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetOrdinals,
     StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
@@ -14,6 +16,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::ObjectMeta;
 
+use super::template_version::TemplateVersion;
 use crate::crd::{RolloutMode, UpdateOptions, UpdateStrategy};
 use crate::names;
 use crate::pod_layout::DATA_VOLUME;
@@ -25,9 +28,7 @@ const REVISION_HISTORY_LIMIT: i32 = 10;
 
 pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&StatefulSet>) -> StatefulSet {
     let mut metadata = store.metadata(store.name.clone());
-    let founded = store.is_founded.then(|| (names::FOUNDED.to_owned(), "true".to_owned()));
-    let members = (names::MEMBERS.to_owned(), store.members.to_string());
-    metadata.annotations = store.annotations_with(store.group.map(|_| [members].into_iter().chain(founded).collect()));
+    metadata.annotations = store.annotations_with(records(store, &wanted));
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
@@ -51,6 +52,18 @@ pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&S
         }),
         status: None,
     }
+}
+
+/// The annotations that remember what the store's servers have begun.
+fn records(store: &ValidStore, template: &PodTemplateSpec) -> Option<BTreeMap<String, String>> {
+    let mark = |name: &str| (name.to_owned(), "true".to_owned());
+    if store.group.is_some() {
+        let members = (names::MEMBERS.to_owned(), store.members.to_string());
+        return Some([members].into_iter().chain(store.is_founded.then(|| mark(names::FOUNDED))).collect());
+    }
+
+    let reads_mark = template.spec.as_ref().map(TemplateVersion::of) == Some(TemplateVersion::Current);
+    (store.has_data && reads_mark).then(|| BTreeMap::from([mark(names::HAS_DATA)]))
 }
 
 /// Chooses the pod template. While the rollout of a replicated store is paused, the live template is kept, so that a

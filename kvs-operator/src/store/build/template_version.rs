@@ -13,7 +13,7 @@ use crate::store::observe::Observed;
 pub(super) enum TemplateVersion {
     /// The pods of all revisions share one configuration file.
     Of0_9,
-    /// A pod mounts only the configuration of its own revision.
+    /// A pod mounts only the configuration of its own revision, and a single server refuses an empty volume.
     Current,
 }
 

@@ -149,8 +149,8 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
     let mut warnings = Vec::new();
     // Inside the cluster, a spec that disables TLS by name has accepted the risk, and the default needs no warning. A
     // further shard leaves the warning to its store.
-    let is_decided =
-        store.spec.tls.is_some() || store.access == AccessOrigin::DefaultToken || store.spec.shard_of.is_some();
+    let has_mode = store.spec.tls.as_ref().is_some_and(|tls| tls.mode.is_some());
+    let is_decided = has_mode || store.access == AccessOrigin::DefaultToken || store.spec.shard_of.is_some();
     let is_accepted = is_decided && store.spec.service.service_type == ServiceType::ClusterIp;
     if store.token_secret.is_some() && store.tls.is_none() && !is_accepted {
         let text = "clients send the token of spec.auth unencrypted; set spec.tls, or inside the cluster accept that with \

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::sizes;
 use super::{ServerTls, ValidStore};
 use crate::crd::{
-    Auth, AuthMode, CommonMetadata, KvsStore, KvsStoreSpec, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode,
+    Auth, AuthMode, CommonMetadata, KvsStore, KvsStoreSpec, PodTemplateOverlay, Resources, SecretKeyRef, Tls,
 };
 use crate::names;
 use crate::pod_layout::GENERATED_TOKEN_KEY;
@@ -108,9 +108,9 @@ impl Checks {
     }
 
     pub(super) fn tls(&mut self, store: &str, tls: Option<&Tls>) -> Option<ServerTls> {
-        let Tls { mode, secret_name, issuer_ref, allow_plain: _ } = tls.filter(|tls| tls.mode != TlsMode::Disabled)?;
-        let is_mutual = *mode == TlsMode::Mutual;
-        match (secret_name.clone(), issuer_ref.clone()) {
+        let tls = tls.filter(|tls| tls.is_enabled())?;
+        let is_mutual = tls.is_mutual();
+        match (tls.secret_name.clone(), tls.issuer_ref.clone()) {
             (Some(secret), None) => Some(ServerTls { secret, is_mutual, issuer: None }),
             (None, issuer @ Some(_)) => Some(ServerTls { secret: names::tls_secret(store), is_mutual, issuer }),
             _ => {

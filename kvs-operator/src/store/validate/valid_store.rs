@@ -35,7 +35,7 @@ pub struct ValidStore {
     pub group: Option<u8>,
     /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,
-    /// Whether a single server has served. It must then never start on an empty volume.
+    /// Whether the store has served. A single server must then never start on an empty volume.
     pub has_data: bool,
     /// Whether the status says that the store is ready with this spec, so that all of the spec is applied.
     pub was_ready: bool,

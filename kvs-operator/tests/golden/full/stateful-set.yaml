@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: aa7462d2f23eb6d4
-    kvs.aryavarth.io/template-hash: f605c64ace723777
+    kvs.aryavarth.io/applied-hash: aa40e3ddd7ec6d14
+    kvs.aryavarth.io/template-hash: 8e10e3d96b4b4373
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -51,6 +51,13 @@ spec:
         - /kvs-server
         - --config
         - /etc/kvs/config.yaml
+        env:
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
         image: registry.example/kvs-server:0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: Always
         livenessProbe:

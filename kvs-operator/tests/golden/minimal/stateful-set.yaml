@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 3d4aad6cc410f28f
-    kvs.aryavarth.io/template-hash: 8ae11ebb73469ce8
+    kvs.aryavarth.io/applied-hash: 9c12e11dfbfd869d
+    kvs.aryavarth.io/template-hash: c6ea3bf24962eb68
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -51,6 +51,13 @@ spec:
         - /kvs-server
         - --config
         - /etc/kvs/config.yaml
+        env:
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 0ec5f6cfeb64cbd4
-    kvs.aryavarth.io/template-hash: 1d43f99a31d048fc
+    kvs.aryavarth.io/applied-hash: dee7bbfe2b7b46de
+    kvs.aryavarth.io/template-hash: 9b19a00a85ef7bb5
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -63,6 +63,12 @@ spec:
         - --config
         - /etc/kvs/config.yaml
         env:
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
         - name: TZ
           value: UTC
         image: localhost/aryavarth/kvs-server:0.1.0

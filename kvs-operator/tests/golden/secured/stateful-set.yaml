@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: d523962b643efcf5
-    kvs.aryavarth.io/template-hash: 5fea67e6281a145e
+    kvs.aryavarth.io/applied-hash: bf4b7bac3dbf81ee
+    kvs.aryavarth.io/template-hash: 8dad0c0bdfec905e
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -51,6 +51,13 @@ spec:
         - /kvs-server
         - --config
         - /etc/kvs/config.yaml
+        env:
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

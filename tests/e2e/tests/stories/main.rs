@@ -25,6 +25,7 @@ mod commands;
 mod company;
 mod corruption;
 mod dead_node;
+mod defaults;
 mod doctor;
 mod durability;
 mod encryption;
@@ -129,6 +130,12 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("one_shard_serves_cluster_clients", shards::one_shard),
         Test::new("a_generated_token_is_available_before_it_is_required", access::generated_token).long(),
         Test::new("a_storage_class_without_expansion_is_reported", expansion::unsupported_by_storage_class).long(),
+        Test::new("by_default_a_store_has_a_token_with_kubectl", defaults::token_with_kubectl),
+        Test::new("by_default_a_store_has_a_token_with_server_side_apply", defaults::token_with_server_side_apply)
+            .long(),
+        Test::new("by_default_a_store_has_a_token_with_helm_3", defaults::token_with_helm_3).long(),
+        Test::new("by_default_a_store_has_a_token_with_helm_4", defaults::token_with_helm_4).long(),
+        Test::new("by_default_a_single_server_refuses_an_empty_volume", defaults::lost_volume_is_reported).long(),
         Test::new("a_hibernated_store_resumes_with_its_data", hibernation::store_resumes_with_its_data),
         Test::new("a_paused_store_is_observed_but_not_changed", hibernation::paused_store_is_only_observed).long(),
         Test::new("the_operator_chart_passes_its_helm_test", charts::operator_passes_its_test),
