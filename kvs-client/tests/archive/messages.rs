@@ -55,3 +55,10 @@ fn the_report_names_the_pod_of_the_archiver() {
     let _archiver = spawn(command.env("HOSTNAME", "orders-archiver-1"));
     assert_eq!(until_slowly("the archiver reports", || progress(server.addr)?.host), "orders-archiver-1");
 }
+
+#[test]
+fn a_time_is_refused_while_the_zone_is_mistyped() {
+    let scene = Scene::new(None);
+    let mut history = scene.command("kvs-client history --from TARGET order --until 14:02");
+    run(history.env("TZ", "Asia/Kolkatta")).assert_fails_naming(2, &["TZ=Asia/Kolkatta"]);
+}

@@ -112,6 +112,10 @@ impl FromStr for Until {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        // A mistyped zone would move the time by hours.
+        if let (Ok(name), Err(_)) = (std::env::var("TZ"), TimeZone::try_system()) {
+            return Err(format!("TZ={name} is not a time zone; use one such as Asia/Kolkata, or unset it"));
+        }
         Self::parse(text, &Zone::local(), now())
     }
 }
