@@ -1,6 +1,12 @@
 //! Defines `Backend`, which has what the server needs from an engine besides [`KvsEngine`]: rounds of writes, reads
 //! that need no round, and upkeep.
 //!
+//! A *round* runs several requests on one [`Draft`], a working copy of the store. A request is an operation, or a
+//! *program*, which is a function of the draft. There are three ways to hand one in:
+//! * [`KvsEngine::submit`] runs an operation, and begins its fsync at once;
+//! * [`Backend::enqueue`] runs a request, and may leave its fsync to a later [`Backend::kick`];
+//! * [`Backend::queue`] also leaves the run to a later round, which the requests of many connections share.
+//!
 //! Invariant: only hints have defaults, which never change a result. So an engine or a wrapper that lacks any other
 //! method does not compile.
 
@@ -31,14 +37,14 @@ pub trait Backend: KvsEngine {
     /// may keep the changes in memory until [`kick`](Self::kick), so that many share one write and one fsync.
     fn enqueue(&self, work: Work, completion: Completion);
 
-    /// Enqueues the first of `sets`, as many as need no copy. The caller enqueues the others as operations. If the engine
+    /// Enqueues the leading `sets` that it can store without copying them. The caller enqueues the rest as operations. If the engine
     /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
     /// On a member, sets can still fail. The result of several is then [`Outcome::All`](crate::Outcome::All), with the
     /// result of each set.
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion);
 
-    /// Like [`enqueue`](Self::enqueue), for a request that may wait for others, to share their round. If the size of
-    /// its reply is open, it also waits while other replies hold too much memory. Returns whether the caller must call
+    /// Like [`enqueue`](Self::enqueue), for a request that may wait for others, to share their round. With
+    /// `has_open_reply`, its reply may be large, so it also waits while other replies hold too much memory. Returns whether the caller must call
     /// [`run_queued`](Self::run_queued).
     fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool;
 
@@ -81,7 +87,7 @@ pub trait Backend: KvsEngine {
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)>;
 
     /// The keys that a database has at one moment during the call, in no order; `None` if they don't
-    /// [fit](Listing::fits). Writes go on meanwhile. The result includes the keys that a [flush](crate::flushes) hides.
+    /// [fit](Listing::fits). Writes go on meanwhile. The result includes the keys that a running [`FLUSHDB`](crate::flushes) hides.
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>>;
 
     /// The number of keys in one [database](crate::database), or else in all. Blocks until the writes of all counted
@@ -113,7 +119,7 @@ pub trait Backend: KvsEngine {
     /// Whether a limit is exceeded, and the rest of the [cache](crate::cache) stays because it has no expiry.
     fn is_eviction_blocked(&self) -> bool;
 
-    /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if
+    /// Up to `max` keys of the [trash](crate::database::TRASH), which lists pages that await their removal, from this process alone. The result is empty only if
     /// the trash is, and that case is cheap.
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>>;
 

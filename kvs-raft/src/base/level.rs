@@ -31,8 +31,8 @@ impl fmt::Display for TooOld {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             formatter,
-            "runs a release before {OLDEST_RELEASE}, which is too old for this one; upgrade release by release, or stop \
-             all members and then start them with the new release; see docs/reference/versions.md#older-stores"
+            "runs a release before {OLDEST_RELEASE}, which is too old for this one; start the former release again, \
+             and then upgrade release by release, or with all members stopped; see docs/reference/versions.md#older-stores"
         )
     }
 }

@@ -82,7 +82,7 @@ fn a_starting_member_exits_before_it_writes_a_file_if_another_one_is_too_old() {
         start_fake(&members, 2, level);
 
         let message = open(&members).err().unwrap().to_string();
-        for part in [&members.addresses[2], "release by release", "stop all members", "versions.md#older-stores"] {
+        for part in [&members.addresses[2], "release by release", "all members stopped", "versions.md#older-stores"] {
             assert!(message.contains(part), "{message}");
         }
         assert!(!members.data(0).exists());
