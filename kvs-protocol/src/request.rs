@@ -12,6 +12,7 @@ mod body;
 mod decode;
 mod encode;
 mod entry;
+mod envelope;
 mod fast_path;
 mod name;
 mod options;
@@ -20,28 +21,15 @@ mod update;
 mod verb;
 mod visitors;
 
-use crate::id::RequestId;
 use crate::response::Response;
 
 pub use batch_input::BatchInput;
 pub(crate) use encode::write_request;
+pub use envelope::Request;
 pub use name::VerbName;
 pub use token::Token;
 pub use update::{Action, Condition, Expected, Expiry, Update};
 pub use verb::{Change, Verb};
-
-/// A client's request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Request {
-    /// The operation.
-    pub verb: Verb,
-    /// The id that the server echoes in the response.
-    pub id: Option<RequestId>,
-    /// The field `db`, which is below [`DATABASES`](crate::limits::DATABASES). Without it, a server uses database 0.
-    pub database: Option<u8>,
-    /// The shard that the client expects to reach.
-    pub shard: Option<u32>,
-}
 
 impl Request {
     /// Decodes one line, without its line end.
@@ -60,12 +48,6 @@ impl Request {
     /// Appends the request as one line, including the line end.
     pub fn encode(&self, out: &mut Vec<u8>) {
         write_request(out, &self.verb, self.id.as_ref(), self.database, self.shard);
-    }
-}
-
-impl From<Verb> for Request {
-    fn from(verb: Verb) -> Self {
-        Self { verb, id: None, database: None, shard: None }
     }
 }
 
