@@ -73,7 +73,7 @@ use shards::{Shards, Summary};
 use status::{Features, Report, StatusInput, change_events};
 use validate::{Settings, ValidStore, ValidationError, validate};
 
-use crate::crd::{ConditionType, KvsStore, KvsStoreStatus, find_condition};
+use crate::crd::{Auth, ConditionType, KvsStore, KvsStoreStatus, find_condition};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
@@ -134,7 +134,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
                     Decision::Refuse(error) => Pass::refused(vec![error], prepared.observed, restore),
                 }
             }
-            Err(errors) => Pass::refused(errors, self.observer.observe(store, None).await?, restore),
+            Err(errors) => Pass::refused(errors, self.observer.observe(store, None, None).await?, restore),
         };
         // If the failure may be temporary, retry before reporting it in the status.
         for failure in [&mut pass.outcome.failure, &mut pass.outcome.check_failure] {
@@ -170,9 +170,12 @@ impl StoreReconciler {
     async fn prepare(&self, store: &KvsStore, mut valid: ValidStore) -> Result<Prepared, Error> {
         let Self { cluster, observer, .. } = self;
         // The Secret comes first, so that no status reports it as missing.
-        let token_secret = generated_secret::create_token(cluster, &mut valid).await;
+        let (found, token_secret) = match generated_secret::create_token(cluster, &mut valid).await {
+            Ok(found) => (found, Ok(())),
+            Err(error) => (None, Err(error)),
+        };
 
-        let mut observed = observer.observe(store, Some(&valid)).await?;
+        let mut observed = observer.observe(store, Some(&valid), found).await?;
         let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
         collect::add_evidence(observer, store, &valid, &mut observed).await?;
@@ -252,7 +255,7 @@ impl StoreReconciler {
             let (archiving, range) = Box::pin(archive::reconcile(observer, store, valid, observed, has_pods)).await?;
             parts.push(archiving);
             restorable = range;
-            parts.push(tokens::reconcile(observer, store, valid, observed).await?);
+            parts.push(tokens::reconcile(observer, store, valid, observed));
             parts.push(in_place::reconcile(observer, store, restore.as_ref(), has_pods).await?);
         }
 
@@ -309,7 +312,8 @@ fn next_reconcile(pass: &Pass, report: &Report) -> Duration {
         || observed.secrets.problems().next().is_some()
         || evidence.missing_secret.is_some()
         || shards.fault.is_some();
-    let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
+    let generates_token = valid.and_then(|valid| valid.spec.auth.as_ref()).is_some_and(Auth::generates_token);
+    let has_secrets = observed.secrets.token.is_some() && !generates_token || observed.secrets.certificate.is_some();
 
     let is_rolling_out = has_several && is_progressing;
     let is_advancing = is_rolling_out && !is_degraded;
@@ -329,6 +333,9 @@ fn next_reconcile(pass: &Pass, report: &Report) -> Duration {
     } else if has_secrets || has_several {
         // Read the Secrets again, because the status shows when the certificate expires, or that a Secret was deleted.
         160
+    } else if generates_token {
+        // A running server keeps a deleted token, and a pod that waits for it triggers a reconcile.
+        900
     } else {
         3600
     });

@@ -92,7 +92,8 @@ fn each_error_in_a_secret_has_its_own_reason() {
 
     let store = valid(&store_with(TOKEN));
     let token = |secret: Option<Secret>| check_token(&store, store.token_secret.as_ref().unwrap(), secret.as_ref());
-    assert_eq!(token(Some(secret(&[("token", "s3cret\n")]))), Ok(()));
+    // The SHA-256 of this token begins with ba78.
+    assert_eq!(token(Some(secret(&[("token", "abc")]))).map(|version| version.check), Ok(0xba78));
     assert_eq!(reason(token(None)), "SecretMissing");
     assert_eq!(reason(token(Some(secret(&[("other", "s3cret")])))), "SecretKeyMissing");
     assert_eq!(reason(token(Some(secret(&[("token", " \n")])))), "TokenUnusable");
@@ -114,7 +115,7 @@ fn secrets_with_a_byte_order_mark_are_usable() {
         assert!(certificate(MUTUAL, Some(&tls)).unwrap().has_authorities);
 
         let token = |text| check_token(&store, store.token_secret.as_ref().unwrap(), Some(&marked(&[("token", text)])));
-        assert_eq!(token("s3cret\r\n"), Ok(()));
+        assert_eq!(token("s3cret\r\n").map(drop), Ok(()));
         assert_eq!(reason(token("\r\n")), "TokenUnusable");
     }
 }
@@ -196,6 +197,10 @@ fn the_tls_ready_condition_exists_only_with_tls() {
 #[test]
 fn a_token_without_tls_causes_a_warning() {
     let store = store_with("{auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}");
-    let warned = reported(&store, Secrets { token: Some(Ok(())), certificate: None }, NOW);
+    let warned = reported(
+        &store,
+        Secrets { token: Some(Ok(kvs_operator::store::secrets::TokenVersion::default())), certificate: None },
+        NOW,
+    );
     assert_eq!(condition(&warned, "ConfigurationWarning").unwrap().1, "TokenInTheClear");
 }

@@ -119,7 +119,10 @@ fn jobs_match_their_golden_files() {
     ] {
         let mut prerequisites = prerequisites(serving(store));
         if store == SECURED {
-            prerequisites.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
+            prerequisites.secrets = Secrets {
+                token: Some(Ok(kvs_operator::store::secrets::TokenVersion::default())),
+                certificate: Some(Ok(certificate(true))),
+            };
         }
         let Step::Start(job) = plan(&backup, &observed(prerequisites)) else { panic!("{file}: it starts") };
         let text = serde_yaml::to_string(&job).unwrap();

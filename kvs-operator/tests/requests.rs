@@ -62,6 +62,19 @@ async fn an_unchanged_reconcile_only_reads_the_stateful_set_the_pods_the_pvcs_an
 }
 
 #[tokio::test]
+async fn the_default_token_adds_one_read() {
+    let fixture = Fixture::new("{auth: {mode: Token, generateToken: true}}");
+    let secret = json!({"metadata": {"name": "orders-token"}, "data": {"token": "dG9rZW4="}});
+    fixture.server.put("/api/v1/namespaces/shop/secrets/orders-token", secret);
+    fixture.reconcile().await.unwrap();
+    fixture.start_pods();
+    fixture.reconcile().await.unwrap();
+
+    fixture.watch();
+    assert_eq!(fixture.requests().await, [&["GET secrets"], &LIVE_READS[..]].concat());
+}
+
+#[tokio::test]
 async fn a_changed_spec_reads_and_writes_only_the_changed_object() {
     let fixture = Fixture::watched("{}").await;
     fixture.change("service", json!({"annotations": {"a": "1"}}));

@@ -92,7 +92,7 @@ async fn prerequisites(
         (store, validation)
     });
     let secrets = match &store {
-        Some((_, Ok(valid))) => Secrets::read(cluster, valid, true).await?,
+        Some((_, Ok(valid))) => Secrets::read(cluster, valid, None, true).await?,
         _ => Secrets::default(),
     };
     Ok(Prerequisites { store, target_problem, secrets })

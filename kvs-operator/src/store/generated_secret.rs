@@ -42,23 +42,23 @@ async fn find_or_create<'a>(
     secrets.create(&name, &secret).await.map(|()| None)
 }
 
-/// Creates the Secret with the clients' token, if the spec asks for it. Adds a warning to the store if an existing
-/// Secret would be deleted before the data.
-pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> Result<(), Error> {
+/// Creates the Secret with the clients' token, if the spec asks for it. Returns the Secret if it exists
+/// already, and adds a warning to the store for each way in which it is outdated.
+pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> Result<Option<Secret>, Error> {
     if store.is_paused() || !store.spec.auth.as_ref().is_some_and(Auth::generates_token) {
-        return Ok(());
+        return Ok(None);
     }
     let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
-    let warnings = found.map(|secret| {
+    let warnings = found.as_ref().map(|secret| {
         [
             deletion_warning(store, &secret.metadata),
-            port_warning(store, &secret),
-            scheme_warning(store, &secret),
-            keys_warning(store, &secret),
+            port_warning(store, secret),
+            scheme_warning(store, secret),
+            keys_warning(store, secret),
         ]
     });
     store.warnings.extend(warnings.into_iter().flatten().flatten());
-    Ok(())
+    Ok(found)
 }
 
 fn retains_data(store: &ValidStore) -> bool {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::ResourceExt;
 use tokio::sync::watch;
 
@@ -40,11 +40,17 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Reads the existing objects of a store. If the spec is valid, also reads the store's Secrets.
+    /// Reads the existing objects of a store. If the spec is valid, also reads the store's Secrets, except for a given
+    /// `token_secret`.
     ///
     /// # Errors
     /// When the API server does not respond.
-    pub async fn observe(&self, store: &KvsStore, valid: Option<&ValidStore>) -> Result<Observed, Error> {
+    pub async fn observe(
+        &self,
+        store: &KvsStore,
+        valid: Option<&ValidStore>,
+        token_secret: Option<Secret>,
+    ) -> Result<Observed, Error> {
         let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
         let knows = |kind: &watch::Receiver<Option<bool>>| *kind.borrow() == Some(true);
         let kinds = KnownKinds { certificates: knows(&self.certificates), pod_monitors: knows(&self.pod_monitors) };
@@ -59,7 +65,7 @@ impl Observer {
             claims.extend(objects.get(&names::claim(&name, ordinal)).await?);
         }
         let secrets = match valid {
-            Some(valid) => Secrets::read(&self.cluster, valid, kinds.certificates).await?,
+            Some(valid) => Secrets::read(&self.cluster, valid, token_secret, kinds.certificates).await?,
             None => Secrets::default(),
         };
         let reports = self.poller.reports(store, &pods).await;

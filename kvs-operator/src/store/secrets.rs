@@ -9,9 +9,11 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
 use kvs_protocol::certificate::validity;
 use kvs_protocol::text_file;
 use kvs_resources::reasons;
+use ring::digest::{SHA256, digest};
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::crypto::ring::default_provider;
@@ -37,9 +39,18 @@ const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
     /// The result of checking the token.
-    pub token: Option<Result<(), Problem>>,
+    pub token: Option<Result<TokenVersion, Problem>>,
     /// The result of checking the certificate.
     pub certificate: Option<Result<Certificate, Problem>>,
+}
+
+/// The version of a usable token.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TokenVersion {
+    /// The version of its Secret.
+    pub resource_version: String,
+    /// The [`tokens_check`](kvs_protocol::status::Status::tokens_check) of a server that has loaded it.
+    pub check: u16,
 }
 
 /// A certificate that matches its private key.
@@ -87,10 +98,16 @@ impl Certificate {
 
 impl Secrets {
     /// Reads and checks the Secrets of a store. `has_cert_manager` is true if the `Certificate` CRD is installed.
+    /// `token_secret` is the token's Secret, if the caller has just read it.
     ///
     /// # Errors
     /// When the API server does not respond.
-    pub async fn read(cluster: &Cluster, store: &ValidStore, has_cert_manager: bool) -> Result<Self, Error> {
+    pub async fn read(
+        cluster: &Cluster,
+        store: &ValidStore,
+        token_secret: Option<Secret>,
+        has_cert_manager: bool,
+    ) -> Result<Self, Error> {
         let secrets = cluster.objects::<Secret>(&store.namespace);
         let read = async |name: &str| match secrets.get(name).await {
             // Even if the operator lacks permission to read the Secret, the pods work, because the kubelet mounts it
@@ -105,7 +122,8 @@ impl Secrets {
         };
         let mut found = Self::default();
         if let Some(token) = &store.token_secret {
-            found.token = Some(read(&token.name).await?.and_then(|secret| check_token(store, token, secret.as_ref())));
+            let secret = if token_secret.is_some() { Ok(token_secret) } else { read(&token.name).await? };
+            found.token = Some(secret.and_then(|secret| check_token(store, token, secret.as_ref())));
         }
         if let Some(tls) = &store.tls {
             let check = |secret: Option<Secret>| check_certificate(store, tls, secret.as_ref(), has_cert_manager);
@@ -125,12 +143,18 @@ impl Secrets {
 ///
 /// # Errors
 /// The problem that would keep a server from starting.
-pub fn check_token(store: &ValidStore, wanted: &SecretKeyRef, secret: Option<&Secret>) -> Result<(), Problem> {
+pub fn check_token(
+    store: &ValidStore,
+    wanted: &SecretKeyRef,
+    secret: Option<&Secret>,
+) -> Result<TokenVersion, Problem> {
     let SecretKeyRef { name, key } = wanted;
     let secret = secret.ok_or_else(|| missing(name, &store.namespace, &format!("the token under the key {key}")))?;
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
     if std::str::from_utf8(&text_file::decode(bytes)).is_ok_and(|text| !text.trim().is_empty()) {
-        return Ok(());
+        let hash = digest(&SHA256, bytes);
+        let check = u16::from_be_bytes([hash.as_ref()[0], hash.as_ref()[1]]);
+        return Ok(TokenVersion { resource_version: secret.resource_version().unwrap_or_default(), check });
     }
     let message = format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
     Err(Problem::blocks(reasons::TOKEN_UNUSABLE, message))

@@ -2,15 +2,13 @@
 //!
 //! Invariant: the message names the version of the Secret, because no watch reports a newer one.
 
-use k8s_openapi::api::core::v1::Secret;
-use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
 use super::observe::{Observed, Observer};
 use super::part::Part;
+use super::secrets::TokenVersion;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
-use crate::error::Error;
 use crate::names;
 use crate::runtime::condition::ConditionValue;
 
@@ -22,27 +20,13 @@ type Report = (String, Option<u16>);
 
 /// Compares the members' tokens with the Secret. The members of other shards don't trigger this store's reconcile, so
 /// a store that `is_whole` polls until all have loaded it.
-pub(super) async fn reconcile(
-    observer: &Observer,
-    store: &KvsStore,
-    valid: &ValidStore,
-    observed: &Observed,
-) -> Result<Part, Error> {
-    Ok(Part::with_condition(
-        TOKENS_LOADED,
-        condition(observer, store, valid, observed).await?,
-        observed.evidence.is_whole,
-    ))
+pub(super) fn reconcile(observer: &Observer, store: &KvsStore, valid: &ValidStore, observed: &Observed) -> Part {
+    Part::with_condition(TOKENS_LOADED, condition(observer, store, valid, observed), observed.evidence.is_whole)
 }
 
 /// The condition; `None` without a usable Secret, and if no member reports its tokens.
-async fn condition(
-    observer: &Observer,
-    store: &KvsStore,
-    valid: &ValidStore,
-    observed: &Observed,
-) -> Result<Option<ConditionValue>, Error> {
-    let (Some(wanted), Some(Ok(()))) = (&valid.token_secret, &observed.secrets.token) else { return Ok(None) };
+fn condition(observer: &Observer, store: &KvsStore, valid: &ValidStore, observed: &Observed) -> Option<ConditionValue> {
+    let (Some(wanted), Some(Ok(token))) = (&valid.token_secret, &observed.secrets.token) else { return None };
     let shards = store.status.as_ref().and_then(|status| status.shards.as_ref()).map_or(1, |shards| shards.active);
     let mut reports = Vec::new();
     for shard in (0..shards.max(1)).map(|number| names::shard(&valid.name, number)) {
@@ -50,38 +34,29 @@ async fn condition(
         let pods = (0..valid.members).map(|ordinal| names::member(&shard, ordinal));
         reports.extend(pods.map(|pod| (pod.clone(), observer.poller.tokens_check(&reference, &pod))));
     }
-    if reports.iter().all(|(_, check)| check.is_none()) {
-        return Ok(None);
-    }
-    let secret = observer.cluster.objects::<Secret>(&valid.namespace).get(&wanted.name).await?;
-    Ok(secret.and_then(|secret| compare(&secret, &wanted.key, &reports)))
+    reports.iter().any(|(_, check)| check.is_some()).then(|| compare(&wanted.name, token, &reports))
 }
 
-fn compare(secret: &Secret, key: &str, reports: &[Report]) -> Option<ConditionValue> {
-    let digest = ring::digest::digest(&ring::digest::SHA256, &secret.data.as_ref()?.get(key)?.0);
-    let wanted = u16::from_be_bytes(*digest.as_ref().first_chunk()?);
-    let version = format!("version {} of Secret {}", secret.resource_version()?, secret.name_any());
-    let behind: Vec<_> = reports.iter().filter(|(_, check)| *check != Some(wanted)).map(|(pod, _)| &**pod).collect();
-    Some(match behind[..] {
+fn compare(secret: &str, token: &TokenVersion, reports: &[Report]) -> ConditionValue {
+    let version = format!("version {} of Secret {secret}", token.resource_version);
+    let behind: Vec<_> =
+        reports.iter().filter(|(_, check)| *check != Some(token.check)).map(|(pod, _)| &**pod).collect();
+    match behind[..] {
         [] => ConditionValue::yes(TOKENS_LOADED, format!("All members have loaded {version}")),
         _ => ConditionValue::no("TokensPending", format!("Waiting for {} to load {version}", behind.join(", "))),
-    })
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
-
     use super::*;
 
     #[test]
     fn the_condition_names_each_member_without_the_current_tokens() {
-        // The token is `abc`, whose SHA-256 begins with ba78.
-        let secret = json!({"metadata": {"name": "orders-token", "resourceVersion": "7"}, "data": {"token": "YWJj"}});
-        let secret: Secret = from_value(secret).unwrap();
+        let token = TokenVersion { resource_version: "7".into(), check: 0xba78 };
         let of = |checks: [Option<u16>; 3]| {
             let reports: Vec<_> = (0..).map(|ordinal| names::member("orders", ordinal)).zip(checks).collect();
-            let condition = compare(&secret, "token", &reports).unwrap();
+            let condition = compare("orders-token", &token, &reports);
             (condition.is_true(), condition.message)
         };
         assert_eq!(of([Some(0xba78); 3]), (true, "All members have loaded version 7 of Secret orders-token".into()));
