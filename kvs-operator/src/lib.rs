@@ -26,5 +26,6 @@ mod selftest;
 pub mod store;
 pub mod telemetry;
 
+#[doc(no_inline)]
 pub use kvs_resources::crd;
 use kvs_resources::{names, pod_layout, quantity};

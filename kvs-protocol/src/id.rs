@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_ID_BYTES;
 
-/// The id of a request: a whole number from 0 to 2^64 - 1, or text of at most [`MAX_ID_BYTES`] bytes.
+/// The id of a request: a whole number from 0 to 2^64 - 1, or text of at most `MAX_ID_BYTES` bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum RequestId {

@@ -73,7 +73,7 @@ pub(crate) const MAX_LOG_READERS: usize = 4;
 /// and set new keys, which the delayed `clear` would then remove.
 pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
 /// A waiting `clear` is refused once the running `clear` has taken this long. Without this limit, retried `clear`
-/// requests would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
+/// requests would occupy all `SLOW_THREADS`, and remove keys that other clients set meanwhile.
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
 /// The number of threads for requests that scan the store (`scan`, `count`, `clear`). Unlike the pool's threads and the
 /// socket threads, these threads may wait for the disk. With two threads, one long scan does not delay all other scans.
@@ -262,15 +262,15 @@ pub struct Limits {
     pub frame_deadline: Duration,
     /// Maximum time for a client to read its responses; see [`WRITE_DEADLINE`].
     pub write_deadline: Duration,
-    /// Maximum idle time of a client; see [`IDLE_DEADLINE`]. Zero disables the limit.
+    /// Maximum idle time of a client; see `IDLE_DEADLINE`. Zero disables the limit.
     pub idle_deadline: Duration,
-    /// Maximum time for a client to authenticate; see [`AUTH_DEADLINE`].
+    /// Maximum time for a client to authenticate; see `AUTH_DEADLINE`.
     pub auth_deadline: Duration,
-    /// Maximum time for a TLS handshake; see [`HANDSHAKE_DEADLINE`].
+    /// Maximum time for a TLS handshake; see `HANDSHAKE_DEADLINE`.
     pub handshake_deadline: Duration,
-    /// Maximum time that a shutdown waits for pending requests; see [`DRAIN_DEADLINE`].
+    /// Maximum time that a shutdown waits for pending requests; see `DRAIN_DEADLINE`.
     pub drain_deadline: Duration,
-    /// A request that takes at least this long is added to the slow log; see [`SLOW_REQUEST`].
+    /// A request that takes at least this long is added to the slow log; see `SLOW_REQUEST`.
     pub slow_request: Duration,
 }
 

@@ -64,7 +64,7 @@ pub struct Entry {
 }
 
 /// One page of a scan. An empty page does not mean that the scan is complete, because the engine reads at most
-/// [`MAX_PAGE_RECORDS`] records for a page, and fewer if they are not cached.
+/// `MAX_PAGE_RECORDS` records for a page, and fewer if they are not cached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
     /// The entries, in no order.

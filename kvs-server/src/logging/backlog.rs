@@ -124,7 +124,7 @@ pub(crate) fn lost_lines() -> u64 {
     BACKLOG.lock().lost_total
 }
 
-/// A guard that flushes the log on drop, waiting at most [`LOG_END_DEADLINE`]. `main` holds this guard, so the log is
+/// A guard that flushes the log on drop, waiting at most `LOG_END_DEADLINE`. `main` holds this guard, so the log is
 /// flushed on every exit, including a panic.
 pub struct WrittenLog;
 
