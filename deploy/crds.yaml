@@ -1696,7 +1696,7 @@ spec:
               rule: has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)
             - message: bootstrap is immutable; set it when you create the store
               rule: '!has(self.bootstrap) || has(oldSelf.bootstrap) && self.bootstrap == oldSelf.bootstrap'
-            - message: 'a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode; auth: {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted'
+            - message: 'a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode, such as Token and Server; auth: {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted'
               optionalOldSelf: true
               rule: '!(has(self.service) && has(self.service.type) && self.service.type != ''ClusterIP'') || has(self.auth) && has(self.auth.mode) && has(self.tls) && has(self.tls.mode) || has(oldSelf.service) && has(oldSelf.service.type) && oldSelf.service.type == optional.of(self.service.type) && !(has(oldSelf.auth) && has(oldSelf.auth.mode) && has(oldSelf.tls) && has(oldSelf.tls.mode)) || has(self.bootstrap) && !has(oldSelf.engine)'
           status:

@@ -95,6 +95,20 @@ async fn a_removed_auth_does_not_open_a_store() {
 }
 
 #[tokio::test]
+async fn a_revert_to_the_first_manifest_brings_the_default_token_back() {
+    let fixture = Fixture::as_written("{}");
+    fixture.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}, "data": {"token": "dG9rZW4="}}));
+    for _ in 0..2 {
+        fixture.reconcile().await.unwrap();
+    }
+    assert!(fixture.template().to_string().contains("orders-token"));
+
+    fixture.change("auth", Value::Null);
+    fixture.reconcile().await.unwrap();
+    assert_eq!(fixture.auth(), generated_token());
+}
+
+#[tokio::test]
 async fn former_volumes_get_a_token_only_if_its_secret_is_left() {
     let open = Fixture::with_former_volume();
     open.reconcile().await.unwrap();

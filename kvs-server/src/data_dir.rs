@@ -113,7 +113,8 @@ impl DataDir {
             return Ok(());
         }
         let cause = format!(
-            "{} is empty; restore a backup with kubectl kvs restore, or start empty: delete the KvsStore, and apply it again",
+            "{} is empty; if it has a backup, run kubectl kvs restore --in-place; or start empty: delete the KvsStore, and \
+             apply it again",
             self.path.display()
         );
         Err(ServerError::io("the store has lost its data", std::io::Error::other(cause)))

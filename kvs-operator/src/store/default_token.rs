@@ -34,7 +34,9 @@ enum Past {
     Nothing,
     /// It admits every client.
     Open,
-    /// Its pods require a token or a certificate.
+    /// Its pods require the token that it got by default. A revert to its first manifest has removed `auth`.
+    DefaultToken,
+    /// Its pods require another token, or a certificate.
     Protected,
     /// Only the volumes of a former store are left.
     Volumes,
@@ -64,7 +66,7 @@ pub(super) async fn decide(
             "is missing, and a standby needs the token of the running store; name it in auth: {mode: Token, tokenSecretRef: \
              {name: SECRET, key: token}}",
         )),
-        Past::Nothing => write_token(cluster, store, valid).await,
+        Past::Nothing | Past::DefaultToken => write_token(cluster, store, valid).await,
         Past::Volumes if has_token_secret(cluster, valid).await? => write_token(cluster, store, valid).await,
         Past::Volumes | Past::Open => {
             valid.access = AccessOrigin::LeftOpen;
@@ -82,7 +84,7 @@ fn past(store: &KvsStore, observed: &Observed) -> Past {
     let set = observed.stateful_set.as_ref();
     let template = own(store, set).and(observed.template());
     if let Some(pod) = template.or_else(|| observed.orphans().next()?.spec.as_ref()) {
-        return if authenticates(pod) { Past::Protected } else { Past::Open };
+        return past_of_pod(store, pod);
     }
 
     // A store may lose its StatefulSet and all its volumes, and keep its clients.
@@ -93,11 +95,17 @@ fn past(store: &KvsStore, observed: &Observed) -> Past {
     if observed.claims.iter().any(|claim| stays(claim, store, set)) { Past::Volumes } else { Past::Nothing }
 }
 
-/// Whether a pod mounts a token, or the CA of client certificates.
-fn authenticates(pod: &PodSpec) -> bool {
-    let volume = |name| pod.volumes.iter().flatten().find(|volume| volume.name == name);
-    let tls_items = volume(TLS_VOLUME).and_then(|volume| volume.secret.as_ref()?.items.as_ref());
-    volume(AUTH_VOLUME).is_some() || tls_items.into_iter().flatten().any(|item| item.key == CA_KEY)
+/// Tells from the volumes of a pod whether it has a token, or the CA of client certificates.
+fn past_of_pod(store: &KvsStore, pod: &PodSpec) -> Past {
+    let secret = |name| pod.volumes.iter().flatten().find(|volume| volume.name == name)?.secret.as_ref();
+    if secret(TLS_VOLUME).into_iter().flat_map(|tls| tls.items.iter().flatten()).any(|item| item.key == CA_KEY) {
+        return Past::Protected;
+    }
+
+    let Some(token) = secret(AUTH_VOLUME) else { return Past::Open };
+    let is_generated = token.secret_name == Some(names::token_secret(&store.name_any()));
+    let was_default = store.annotations().contains_key(names::DEFAULT_TOKEN);
+    if is_generated && was_default { Past::DefaultToken } else { Past::Protected }
 }
 
 async fn has_token_secret(cluster: &Cluster, store: &ValidStore) -> Result<bool, Error> {

@@ -86,8 +86,8 @@ pub(super) fn external_rule() -> Rule {
 
     let rule = format!("!({is_external}) || {} || {was_undecided} || {is_new_restore}", has_modes("self"));
     Rule::new(rule).optional_old_self(true).message(
-        "a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode; auth: \
-         {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted",
+        "a NodePort or LoadBalancer is reachable from outside the cluster, so write both auth.mode and tls.mode, such as \
+         Token and Server; auth: {mode: None} admits everyone, and tls: {mode: Disabled} sends tokens and data unencrypted",
     )
 }
 

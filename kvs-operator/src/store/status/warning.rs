@@ -153,8 +153,8 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
     let is_decided = has_mode || store.access == AccessOrigin::DefaultToken || store.spec.shard_of.is_some();
     let is_accepted = is_decided && store.spec.service.service_type == ServiceType::ClusterIp;
     if store.token_secret.is_some() && store.tls.is_none() && !is_accepted {
-        let text = "clients send the token of spec.auth unencrypted; set spec.tls, or inside the cluster accept that with \
-                    spec.tls.mode: Disabled";
+        let text = "clients send the token of spec.auth unencrypted; set spec.tls.mode: Server. Only with service.type \
+                    ClusterIP, spec.tls.mode: Disabled accepts that";
         warnings.push(("TokenInTheClear", text.to_owned()));
     }
     if store.tls.is_some() && !store.requires_tls() {
