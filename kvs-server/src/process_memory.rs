@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use procfs::process::Status;
-use procfs::{Current as _, FromRead as _, Meminfo, ProcessCGroup, ProcessCGroups};
+use procfs::{FromRead as _, ProcessCGroup, ProcessCGroups};
 use serde_json::{Map, Value};
 
 /// A limit of this size or more stands for none. Without a limit, a cgroup of version 1 shows about 2^63.
@@ -60,8 +60,9 @@ pub(crate) fn refresh_limit() {
     MACHINE_BYTES.store(machine_bytes(), Ordering::Relaxed);
 }
 
+/// `procfs` refuses a file that lacks one of many other lines, which a sandbox may leave out.
 fn machine_bytes() -> usize {
-    Meminfo::current().map_or(usize::MAX, |memory| to_size(memory.mem_total))
+    read_number(Path::new("/proc/meminfo"), "MemTotal:").map_or(usize::MAX, |kib| kib * 1024)
 }
 
 /// The lowest of the setting, the limit of the cgroup, and the memory of the machine.
@@ -133,7 +134,10 @@ fn path_of<'a>(controller: &str, cgroups: &'a [ProcessCGroup]) -> Option<&'a str
 
 /// The number after `label` in a file.
 fn read_number(file: &Path, label: &str) -> Option<usize> {
-    read_to_string(file).ok()?.lines().find_map(|line| line.strip_prefix(label)?.trim().parse().ok())
+    read_to_string(file)
+        .ok()?
+        .lines()
+        .find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
 }
 
 fn to_size(bytes: u64) -> usize {
