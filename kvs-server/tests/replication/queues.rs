@@ -124,17 +124,14 @@ fn an_entry_that_was_not_acknowledged_survives_the_loss_of_the_leader() {
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
-fn the_first_consumer_group_needs_the_version_of_every_member() {
+fn the_first_consumer_group_is_created_while_a_member_is_down() {
     let members = Members::start();
     command(&members, 0, &["XADD", "jobs", "1-1", "job", "a"]);
     // After their restart, two members have never heard from the third.
     (0..MEMBERS).for_each(|member| members.take(member).kill());
     (0..2).for_each(|member| members.start_one(member));
     command(&members, 0, &["XADD", "jobs", "*", "job", "b"]);
-    let create = || Client::connect(members.addrs[0]).run("XGROUP CREATE jobs mail 0");
-    assert!(resp::is_error_with(&create(), &["consumer group", "every member"]));
-    members.start_one(2);
-    poll("the group is created", || (create() == resp::ok()).then_some(()));
+    assert_eq!(Client::connect(members.addrs[0]).run("XGROUP CREATE jobs mail 0"), resp::ok());
 }
 
 #[test]
