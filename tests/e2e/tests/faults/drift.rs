@@ -263,6 +263,11 @@ fn stable_fields(object: &DynamicObject) -> Value {
     for field in ["resourceVersion", "managedFields", "generation"] {
         stable_fields["metadata"][field] = Value::Null;
     }
+
+    // An apply can't order its container among those of other managers: the API server appends one that it adds again.
+    if let Some(Value::Array(containers)) = stable_fields.pointer_mut("/spec/template/spec/containers") {
+        containers.sort_by_key(|container| container["name"].to_string());
+    }
     stable_fields
 }
 
