@@ -68,6 +68,21 @@ fn config_check_validates_the_file_and_the_files_it_references() {
 }
 
 #[test]
+fn redeliver_refuses_a_switch_that_would_count_as_a_queue() {
+    let here = tempdir().unwrap();
+    let check = |value: &str| {
+        std::fs::write(here.path().join("kvs.yaml"), format!("redeliver: {value}")).unwrap();
+        config(here.path(), &["check", "kvs.yaml"])
+    };
+    for value in ["off", "[mail, 'false']", "None"] {
+        let (code, _, error) = check(value);
+        assert_eq!(code, Some(2), "{value}");
+        assert_names(&error, &["redeliver", "write none", "db0="]);
+    }
+    assert_eq!(["none", "db0=off", "offers"].map(|value| check(value).0), [Some(0); 3]);
+}
+
+#[test]
 fn printed_settings_name_their_sources_and_are_a_valid_file() {
     let here = tempdir().unwrap();
     std::fs::write(here.path().join("kvs.yaml"), "pool: naive\nsync: os\nlimits: {queueJobs: 7}\n").unwrap();
