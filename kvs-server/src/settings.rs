@@ -352,7 +352,7 @@ impl Settings {
         let cache = cache::cache_of(self.cache.as_ref()?, self.memory_bytes()).ok()?;
         let mut names = queues::parse(self.queues.as_ref()).unwrap_or_default();
         names.extend(self.redelivered().unwrap_or_default());
-        Some(Cache { keeps: (!names.is_empty()).then(|| cache::keep_queues(names)), ..cache })
+        Some(Cache { keeps: Some(cache::keep_queues(names)), ..cache })
     }
 
     /// The warning for a memory limit that the requests of clients can exceed.

@@ -59,18 +59,15 @@ pub(super) fn cache_of(config: &CacheConfig, memory_bytes: usize) -> Result<Cach
     })
 }
 
-/// Keeps the queues with these names, and their holds. Other types are evicted, because a prefix such as `celery*` also
-/// covers the results of jobs.
+/// Keeps the queues with these names, and the held and abandoned jobs of all queues. Other types are evicted, because a
+/// prefix such as `celery*` also covers the results of jobs.
 pub(super) fn keep_queues(names: Queues) -> KeepsKey {
-    Arc::new(move |database, key, kind| {
-        let is_named = |queue: &[u8]| names.iter().any(|name| covers(name, database, queue));
-        match kind {
-            Kind::List | Kind::SortedSet | Kind::Stream => {
-                is_named(key) || queue_of_abandoned(key).is_some_and(is_named)
-            }
-            Kind::Hash => key == HOLD_INDEX || queue_of_held(key).is_some_and(is_named),
-            Kind::String | Kind::Set => false,
+    Arc::new(move |database, key, kind| match kind {
+        Kind::List | Kind::SortedSet | Kind::Stream => {
+            queue_of_abandoned(key).is_some() || names.iter().any(|name| covers(name, database, key))
         }
+        Kind::Hash => key == HOLD_INDEX || queue_of_held(key).is_some(),
+        Kind::String | Kind::Set => false,
     })
 }
 

@@ -191,17 +191,33 @@ fn named_queues_and_their_holds_outlast_a_cache_that_covers_them() {
     let mut client = Client::connect(server.addr);
     let kept = ["RPUSH celery job", "XADD events * a 1", "ZADD due 1 job", "RPUSH {celery}:abandoned job"];
     let holds = ["HSET {celery}:held field job", "HSET kvs:redeliver celery 0"];
-    let evicted = ["SET celery-task-meta-1 done", "RPUSH recent page", "HSET {seat}:held by ann"];
+    let evicted = ["SET celery-task-meta-1 done", "RPUSH recent page", "HSET seat:held by ann"];
     for line in [&kept[..], &holds, &evicted].concat() {
         client.run(line);
     }
 
     let page = "x".repeat(1_000_000);
     (0..36).for_each(|key| assert_eq!(client.ask(&["SET", &key.to_string(), &page]), ok()));
-    let others = "EXISTS celery-task-meta-1 recent {seat}:held 0";
+    let others = "EXISTS celery-task-meta-1 recent seat:held 0";
     poll("the oldest keys are evicted", || (client.run(others) == Number(0)).then_some(()));
     assert_eq!(client.run("EXISTS celery events due {celery}:abandoned {celery}:held kvs:redeliver"), Number(6));
     assert_names(&server.stop(), &["the cache covers the queue events", "BullMQ"]);
+}
+
+#[test]
+fn jobs_in_flight_outlast_a_cache_without_named_queues() {
+    let directory = tempfile::tempdir().unwrap();
+    let flags = ["--cache-databases=0", "--cache-only-expiring=false", "--cache-max-data-bytes=33554432"];
+    let server = Process::start(directory.path(), &flags);
+    let mut client = Client::connect(server.addr);
+    for line in ["HSET {mail}:held field job", "RPUSH {mail}:abandoned job", "HSET kvs:redeliver mail 0"] {
+        assert_eq!(client.run(line), Number(1));
+    }
+
+    let page = "x".repeat(1_000_000);
+    (0..36).for_each(|key| assert_eq!(client.ask(&["SET", &key.to_string(), &page]), ok()));
+    poll("the oldest key is evicted", || (client.run("EXISTS 0") == Number(0)).then_some(()));
+    assert_eq!(client.run("EXISTS {mail}:held {mail}:abandoned kvs:redeliver"), Number(3));
 }
 
 #[test]
