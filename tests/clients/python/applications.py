@@ -5,134 +5,27 @@ stands for the Service. It begins with the leader, so the kill also breaks all t
 """
 
 import base64
-import contextlib
 import hashlib
 import http.server
 import json
-import os
 import re
 import secrets
-import socket
-import subprocess
 import sys
-import tempfile
-import threading
 import time
-import urllib.parse
 import urllib.request
 from pathlib import Path
 
-import redis
+from group import HOST, Browser, Programs, Store, eventually, free_ports, in_background
 
 SERVER, TOOLS = sys.argv[1], Path(sys.argv[2])
-TOKEN, PASSWORD = secrets.token_hex(24), secrets.token_hex(12)
-HOST = "127.0.0.1"
+PASSWORD = secrets.token_hex(12)
 
 
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
-
-
-def eventually(what, check):
-    """The first true result of `check`, within two minutes."""
-    deadline, last = time.monotonic() + 120, None
-    while time.monotonic() < deadline:
-        try:
-            if last := check():
-                return last
-        except (OSError, redis.RedisError) as error:
-            last = error
-        time.sleep(0.1)
-    raise AssertionError(f"not within two minutes: {what} ({last})")
-
-
-def in_background(function, *arguments):
-    threading.Thread(target=function, args=arguments, daemon=True).start()
-
-
-class Programs(contextlib.ExitStack):
-    """Programs that run in a temporary directory. Their logs are printed after a failure."""
-
-    def __init__(self):
-        super().__init__()
-        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory()))
-        self.push(self.print_logs)
-
-    def print_logs(self, failure, *_):
-        for log in self.directory.glob("*.log") if failure else []:
-            print(log.name, *log.read_text().splitlines()[-8:], sep="\n")
-
-    def start(self, name, *command):
-        environment = {"HOME": self.directory, "USER": "git", "PATH": os.environ["PATH"]}
-        with (self.directory / f"{name}.log").open("a") as log:
-            process = subprocess.Popen(map(str, command), cwd=self.directory, env=environment, stdout=log, stderr=log)
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
-
-    def write(self, name, text):
-        (self.directory / name).write_text(text)
-        return self.directory / name
-
-
-class Store:
-    """Three members behind one address."""
-
-    def __init__(self, programs):
-        ports, token = free_ports(6), programs.write("token", TOKEN)
-        peers = [f"{HOST}:{port}" for port in ports[3:]]
-        self.members = {}
-        for port, own in zip(ports, peers):
-            flags = ["--addr", f"{HOST}:{port}", "--data-dir", port, "--auth-tokens", token]
-            flags += ["--replication-self", own, "--replication-members", ",".join(peers)]
-            self.members[port] = programs.start(f"member-{port}", SERVER, *flags)
-        self.leader = eventually("a leader has two voters", lambda: next(filter(self.is_safe_leader, ports[:3]), None))
-        self.listener = socket.create_server((HOST, 0))
-        self.url = f"redis://default:{TOKEN}@{HOST}:{self.listener.getsockname()[1]}"
-        in_background(self.forward)
-
-    @staticmethod
-    def is_safe_leader(port):
-        with socket.create_connection((HOST, port), 5) as connection, connection.makefile("rw") as lines:
-            requests = [{"auth": {"token": TOKEN}}, {"info": {"section": "replication"}}]
-            print(*map(json.dumps, requests), sep="\n", file=lines, flush=True)
-            return '"members":3,"role":"leader"' in lines.readline() + lines.readline()
-
-    def forward(self):
-        def copy(source, target):
-            with contextlib.suppress(OSError):
-                while data := source.recv(65536):
-                    target.sendall(data)
-            with contextlib.suppress(OSError):
-                target.shutdown(socket.SHUT_RDWR)
-
-        while True:
-            client, _ = self.listener.accept()
-            member = socket.create_connection((HOST, self.leader if self.leader in self.members else min(self.members)))
-            in_background(copy, client, member)
-            in_background(copy, member, client)
-
-    def kill_leader(self):
-        self.members.pop(self.leader).kill()
-
-    def keys(self, database):
-        return redis.Redis.from_url(f"{self.url}/{database}").keys()
-
-
-class Browser:
-    def __init__(self, url):
-        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
-        self.url, self.opener = url, urllib.request.build_opener(*handlers)
-
-    def open(self, path, form=None):
-        with self.opener.open(self.url + path, form and urllib.parse.urlencode(form).encode(), 30) as response:
-            return response.read().decode()
-
-    def call(self, path, body):
-        credentials = base64.b64encode(f"asha:{PASSWORD}".encode()).decode()
-        headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
-        self.opener.open(urllib.request.Request(self.url + path, json.dumps(body).encode(), headers), None, 30).close()
+def call(url, body):
+    """Sends a request to Gitea's API."""
+    credentials = base64.b64encode(f"asha:{PASSWORD}".encode()).decode()
+    headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
+    Browser(url).opener.open(urllib.request.Request(url, json.dumps(body).encode(), headers), None, 30).close()
 
 
 class Gitea:
@@ -174,11 +67,10 @@ class Gitea:
         for arguments in ["migrate"], ["admin", "user", "create", *user, "--must-change-password=false"]:
             assert programs.start("gitea", *gitea, *arguments).wait() == 0, f"gitea {arguments[0]} has failed"
         programs.start("gitea", *gitea, "web")
-        api = Browser(self.url)
-        eventually("Gitea serves", lambda: api.open("/api/healthz"))
-        api.call("/api/v1/user/repos", {"name": "shop"})
+        eventually("Gitea serves", lambda: Browser(self.url).open("/api/healthz"))
+        call(f"{self.url}/api/v1/user/repos", {"name": "shop"})
         hook = {"url": f"http://{HOST}:{self.receive_hooks()}", "content_type": "json"}
-        api.call("/api/v1/repos/asha/shop/hooks", {"type": "gitea", "active": True, "events": ["issues"], "config": hook})
+        call(f"{self.url}/api/v1/repos/asha/shop/hooks", {"type": "gitea", "active": True, "events": ["issues"], "config": hook})
 
     def receive_hooks(self):
         delivered = self.delivered
@@ -206,7 +98,7 @@ class Gitea:
     def work(self, name):
         titles = {f"{name} {number}" for number in range(10)}
         for title in titles:
-            Browser(self.url).call("/api/v1/repos/asha/shop/issues", {"title": title})
+            call(f"{self.url}/api/v1/repos/asha/shop/issues", {"title": title})
         eventually(f"the webhooks of the issues {name} arrive", lambda: titles <= self.delivered)
 
 
@@ -236,7 +128,7 @@ class Proxy:
 
 
 def main(programs):
-    store = Store(programs)
+    store = Store(programs, SERVER)
     gitea, proxy = Gitea(programs, store), Proxy(programs, store)
     sessions = [(application, application.sign_in()) for application in (gitea, proxy)]
     assert all(application.knows(browser) for application, browser in sessions), "a sign-in has failed"
