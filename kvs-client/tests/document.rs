@@ -1,5 +1,5 @@
-//! Tests docs/reference/client.md: runs each of its examples with bash, in a temporary directory and against a real
-//! server. Also checks that this page or docs/reference/kubectl-kvs.md documents every command, flag and exit code.
+//! Tests the reference of the client: runs each of its examples with bash, in a temporary directory and against a real
+//! server. Also checks that it documents every command, flag and exit code.
 use crate::support;
 
 use std::path::Path;
@@ -8,8 +8,15 @@ use std::process::{Command, Stdio};
 use support::console::{Example, examples, fits};
 use support::{Server, client, run};
 
-const DOCUMENT: &str =
-    concat!(include_str!("../../docs/reference/client.md"), include_str!("../../docs/reference/kubectl-kvs.md"));
+/// The pages whose examples run in this order on one server. `from_redis` runs those that need Redis.
+const EXAMPLES: &str =
+    concat!(include_str!("../../docs/reference/client.md"), include_str!("../../docs/reference/backups.md"));
+const DOCUMENT: &str = concat!(
+    include_str!("../../docs/reference/client.md"),
+    include_str!("../../docs/reference/backups.md"),
+    include_str!("../../docs/reference/kubectl-kvs.md"),
+    include_str!("../../docs/reference/redis-copies.md"),
+);
 
 #[test]
 fn every_example_prints_the_documented_output() {
@@ -21,10 +28,9 @@ fn every_example_prints_the_documented_output() {
         std::iter::once(programs.to_owned()).chain(std::env::split_paths(&std::env::var_os("PATH").unwrap())),
     )
     .unwrap();
-    let examples = examples(DOCUMENT);
+    let examples = examples(EXAMPLES);
     assert!(examples.len() > 30, "{}", examples.len());
-    for Example { line, command, printed } in examples {
-        let place = format!("docs/reference/client.md:{line}: {command}");
+    for Example { command, printed, .. } in examples {
         // Redirect standard error to standard output to keep the order of the lines.
         let mut shell = Command::new("bash");
         shell.args(["--norc", "-c", &format!("exec 2>&1; {command}")]).current_dir(here.path()).stdin(Stdio::null());
@@ -33,7 +39,7 @@ fn every_example_prints_the_documented_output() {
         let found = String::from_utf8(output.stdout).unwrap();
         let lines: Vec<&str> = found.lines().collect();
         let is_same = lines.len() == printed.len() && printed.iter().zip(&lines).all(|(want, found)| fits(want, found));
-        assert!(is_same, "{place}\nwant:\n{}\nfound:\n{found}", printed.join("\n"));
+        assert!(is_same, "{command}\nwant:\n{}\nfound:\n{found}", printed.join("\n"));
     }
 }
 

@@ -72,7 +72,7 @@ pub fn dashboards() -> String {
     let mut text = String::from(
         "# Dashboards\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
          Watch stores and the operator in Grafana. Import the files in deploy/dashboards, or [let the \
-         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. Our own program has drawn the pictures from the same queries, some with version 0.3.0. They show a store \
+         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. Our own program has drawn the pictures from the same queries. They show a store \
          of three members on one machine, with the shipped\nprograms, under 500 requests/s. The operator in them runs against a simulated \
          API server that\ndiscards writes, so it writes more often than in a cluster.\n",
     );

@@ -132,8 +132,8 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let mut page = page.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}"));
     let restores = page.take_section("Start a store from a backup")?;
     let lost_cluster = page.take_section("Restore a lost cluster")?;
-    // `of_archives` runs the first two sections. The last one only names commands.
-    for title in [ARCHIVE, FROM_ARCHIVE, "Restores"] {
+    // `of_archives` runs the first two sections. The others only name commands, or need no Kubernetes.
+    for title in [ARCHIVE, FROM_ARCHIVE, "Restores", "Without Kubernetes"] {
         page.take_section(title)?;
     }
 

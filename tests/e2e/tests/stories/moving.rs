@@ -1,4 +1,4 @@
-//! Moves from a real Redis with the Job of docs/reference/helm-applications.md.
+//! Moves from a real Redis with the Job of docs/redis-migration.md.
 //!
 //! Invariant: like the S3 server, Redis listens only on the link between this machine and the test cluster.
 
@@ -26,8 +26,9 @@ const MOVE: &str = "set -e
 
 pub(super) async fn job_follows_redis(namespace: Namespace) -> TestResult {
     let store = namespace.store("queues");
-    let (terminal, page) = (Terminal::open(&store).await?, Page::read("docs/reference/helm-applications.md")?);
-    let [install, copy_url] = &page.block_commands()[..] else { panic!("the page has two commands") };
+    let terminal = Terminal::open(&store).await?;
+    let page = Page::read("docs/redis-migration.md")?.take_section("Replace the Redis of a Helm chart")?;
+    let [install, copy_url] = &page.block_commands()[..] else { panic!("the section has two commands") };
     let install = format!("{install} --namespace {} --set storage.size=64Mi", namespace.name);
     namespace.cluster.shell(&install).succeed().await?;
     let image = store.ready().await?.data["status"]["image"].as_str().unwrap_or_default().to_owned();

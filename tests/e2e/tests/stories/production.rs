@@ -25,9 +25,7 @@ pub(super) async fn follow_the_page(namespace: &Namespace) -> TestResult {
     let server = S3Server::start(namespace, "http").await?;
     let orders = namespace.store("orders");
     let terminal = Terminal::open(&orders).await?;
-    let mut page = Page::read("docs/production.md")?
-        .with("=YOUR_KEY_ID", &format!("={KEY_ID}"))
-        .with("=YOUR_KEY", &format!("={SECRET_KEY}"))
+    let mut page = read_with_keys("docs/production.md")?
         .with(" default/", &format!(" {}/", namespace.name))
         .with(".default.svc", &format!(".{}.svc", namespace.name))
         .with(" charts/", &format!(" {}/charts/", repository().display()));
@@ -45,10 +43,15 @@ pub(super) async fn follow_the_page(namespace: &Namespace) -> TestResult {
     orders.set("order/2", "later").await?;
     terminal.run(&format!("kubectl delete namespace {}", namespace.name)).await?;
     Namespace::create(Rc::clone(&namespace.cluster), namespace.name.clone()).await?;
-    run(&terminal, &page.take_section("Restore a lost namespace")?).await?;
+    run(&terminal, &read_with_keys("docs/backup.md")?.take_section("Restore a lost namespace")?).await?;
     assert_eq!([orders.get("order/1").await?, orders.get("order/2").await?], ["kept", "later"]);
 
     run(&terminal, &page).await
+}
+
+/// Reads a page, and fills in the keys of the test's S3 server.
+fn read_with_keys(path: &str) -> Result<Page, Failure> {
+    Ok(Page::read(path)?.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}")))
 }
 
 /// Gives the chart the values of the page. Their label must reach the PodMonitors of the stores.
