@@ -1,4 +1,4 @@
-// Serves the Express example of docs/sessions-and-locks.md, and takes locks with redlock through its client:
+// Serves the Express example of docs/sessions-and-locks.md, and takes locks with redlock and the same options:
 // sessions_and_locks.js EXAMPLE PORT. python/sessions_and_locks.py runs it.
 "use strict";
 
@@ -15,7 +15,7 @@ app.get("/:action", ({ params: { action }, session }, response) => {
   response.send(`${session.name} ${session.visits}`);
 });
 
-const redlock = new Redlock([redis], { retryCount: 0 });
+const redlock = new Redlock([redis.duplicate()], { retryCount: 0 });
 const inside = new Set();
 app.get("/redlock/:name", async ({ params: { name } }, response) => {
   const lock = await redlock.acquire([name], TTL_MS).catch(() => null);

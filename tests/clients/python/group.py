@@ -90,6 +90,11 @@ class Store:
             self.members[port] = self.programs.start(f"member-{port}", self.server, *flags)
         eventually("all members serve", lambda: all(map(self.serves, self.peers)))
         self.leader = eventually("a leader has two voters", lambda: next(filter(self.is_safe_leader, self.peers), None))
+        self.move_clients(self.leader)
+
+    def move_clients(self, port):
+        """Breaks all connections. The new ones reach this member for as long as it runs."""
+        self.preferred = port
         while self.clients:
             disconnect(self.clients.pop())
 
@@ -110,7 +115,7 @@ class Store:
         while True:
             client, _ = self.listener.accept()
             self.clients.append(client)
-            in_background(self.connect, client, self.leader if self.leader in self.members else min(self.members))
+            in_background(self.connect, client, self.preferred if self.preferred in self.members else min(self.members))
 
     def connect(self, client, port):
         loses_reply = threading.Event()

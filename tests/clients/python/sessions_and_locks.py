@@ -25,7 +25,6 @@ SERVER, NODE_MODULES = sys.argv[1:]
 CLIENTS = Path(__file__).resolve().parents[1]
 GUIDE = (CLIENTS.parents[1] / "docs/sessions-and-locks.md").read_text()
 TTL_MS = 3_600_000
-KILLS = 3
 PAUSE_S = 0.05
 # The limit is never reached, and its window outlasts the test.
 LIMIT = limits.parse("1000000/hour")
@@ -172,14 +171,11 @@ def sessions_locks_and_counts_outlast_killed_leaders(store, express, locks, limi
     steps = {name: visitor(browser) for name, browser in browsers.items()} | {"limits": count}
     steps |= {f"{step.__name__} {number}": step for step in (with_script, with_redis_py, with_redlock) for number in (1, 2)}
     workers = Workers(steps)
-    for kill in range(1, KILLS + 1):
+    faults = [kill_leader, kill_leader, kill_majority]
+    for fault in faults:
         workers.await_progress()
         eventually("both libraries get a lock", lambda: {library_name, f"node-{library_name}"} <= set(library_locks))
-        store.kill_leader()
-        if kill < KILLS:
-            workers.await_progress()
-        else:
-            lose_majority(store)
+        fault(store, workers)
         store.start_missing_members()
         workers.await_progress()
         library_name = next(names)
@@ -188,15 +184,23 @@ def sessions_locks_and_counts_outlast_killed_leaders(store, express, locks, limi
     assert tokens == list(range(1, len(tokens) + 1)), f"the fencing tokens are {tokens}"
     counted = LIMIT.amount - limiter.get_window_stats(LIMIT, "bob").remaining
     assert all(admitted) and counted >= len(admitted), f"{len(admitted)} requests were admitted, and {counted} counted"
-    print(f"{KILLS} kills: no logout in {[workers.done[name] for name in browsers]} visits of {', '.join(browsers)}")
+    print(f"{len(faults)} killed leaders: no logout in {[workers.done[name] for name in browsers]} visits of {', '.join(browsers)}")
     print(f"{len(tokens)} consecutive tokens; {len(library_locks)} locks of libraries; {counted} counts for {len(admitted)} requests")
 
 
-def lose_majority(store):
-    """Kills a second member, and waits until the last one refuses requests."""
-    store.kill(max(store.members))
-    (last,) = store.members
-    eventually("the last member has no leader", lambda: "no_leader" in str(store.ask(last, {"count": {}})))
+def kill_leader(store, workers):
+    store.kill_leader()
+    workers.await_progress()
+
+
+def kill_majority(store, workers):
+    """Leaves the clients on a follower, until it has refused their requests with `LOADING`."""
+    survivor, other = store.members.keys() - {store.leader}
+    store.move_clients(survivor)
+    workers.await_progress()
+    store.kill(other)
+    store.kill(store.leader)
+    eventually("the survivor has no leader", lambda: "no_leader" in str(store.ask(survivor, {"count": {}})))
     time.sleep(1)
 
 
