@@ -262,7 +262,8 @@ fn discarded(Failure { code, text }: Failure) -> Failure {
 
 impl Program for Batch {
     fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
-        if self.begins_watch() || self.commands().any(|command| command.row.keys.are_computed) {
+        let is_fence = self.steps.is_empty() && self.watched.is_none();
+        if is_fence || self.commands().any(|command| command.row.keys.are_computed) {
             return None;
         }
 
@@ -323,10 +324,6 @@ impl Program for Batch {
 
     fn counts_subscribers(&self) -> bool {
         self.commands().any(Command::counts_subscribers)
-    }
-
-    fn begins_watch(&self) -> bool {
-        self.steps.is_empty() && self.watched.is_none()
     }
 
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {

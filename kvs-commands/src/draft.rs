@@ -2,13 +2,12 @@
 //! stores the command's changes as one atomic step.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_FIELDS};
 use kvs_engine::database::{DatabaseStats, OWN, is_internal, split, stored_key};
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::{
-    Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _,
+    Action, ChangedKey, Content, Error, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _,
 };
 use kvs_protocol::channels::KEYSPACE;
 
@@ -250,8 +249,8 @@ impl<'a, 's> Draft<'a, 's> {
     }
 
     /// A value that belongs to the store itself. All keys must be locked.
-    pub(crate) fn own(&mut self, name: &str) -> Result<Option<Rc<Held>>> {
-        Ok(self.keys.get_shared(&[OWN, name.as_bytes()].concat())?)
+    pub(crate) fn own(&mut self, name: &str) -> Result<Option<Content>> {
+        Ok(self.keys.content(&[OWN, name.as_bytes()].concat())?)
     }
 
     /// Stores or removes such a [value](Self::own).

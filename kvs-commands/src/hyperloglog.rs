@@ -3,11 +3,15 @@
 //! A string has a header of 16 bytes: `HYLL`, the encoding, three unused bytes, and a cached count whose highest bit
 //! marks it as outdated. The dense encoding has six bits for each register. The sparse one has runs of equal registers.
 
+use std::ops::Range;
+
 /// The number of a hash's bits that choose the register, and of those whose zeros are counted.
 const INDEX_BITS: u32 = 14;
 const RANK_BITS: u32 = 64 - INDEX_BITS;
 const REGISTERS: usize = 1 << INDEX_BITS;
-const HEADER_BYTES: usize = 16;
+pub(crate) const HEADER_BYTES: usize = 16;
+/// The header of a dense string whose cached count is outdated.
+pub(crate) const DENSE_HEADER: [u8; HEADER_BYTES] = header(0);
 const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS * 6 / 8;
 /// A longer sparse string becomes dense, as with the default of Redis.
 const MAX_SPARSE_BYTES: usize = 3000;
@@ -38,6 +42,36 @@ pub(crate) struct Register {
     rank: u8,
 }
 
+impl Register {
+    /// The register of an element.
+    pub(crate) fn of(element: &[u8]) -> Self {
+        let hash = murmur(element);
+        let index = u16::try_from(hash % REGISTERS as u64).expect("the remainder is small");
+        let rank = u8::try_from((hash >> INDEX_BITS).trailing_zeros().min(RANK_BITS) + 1).expect("a hash has 64 bits");
+        Self { index, rank }
+    }
+
+    /// The bytes of a dense string that have this register and three others.
+    pub(crate) fn place(self) -> Range<usize> {
+        let start = HEADER_BYTES + usize::from(self.index / 4) * size_of::<Packed>();
+        start..start + size_of::<Packed>()
+    }
+
+    /// Raises the register in the bytes of its [place](Self::place). Returns whether it has changed.
+    pub(crate) fn raise_in(self, place: &mut [u8]) -> bool {
+        raise_packed(place.as_chunks_mut().0, Self { index: self.index % 4, ..self }) < self.rank
+    }
+}
+
+/// Whether a string with this start and this length is a dense counter.
+pub(crate) fn is_dense(start: &[u8], length: usize) -> bool {
+    start.starts_with(b"HYLL\0") && length == DENSE_BYTES
+}
+
+const fn header(encoding: u8) -> [u8; HEADER_BYTES] {
+    [b'H', b'Y', b'L', b'L', encoding, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80]
+}
+
 /// The ranks of four registers, beginning with the lowest bits.
 type Packed = [u8; 3];
 
@@ -50,16 +84,14 @@ impl Default for Counter {
 impl Counter {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Invalid> {
         match bytes.split_at_checked(HEADER_BYTES) {
-            Some(([b'H', b'Y', b'L', b'L', 0, ..], body)) if bytes.len() == DENSE_BYTES => {
-                Ok(Self::Dense(body.as_chunks().0.to_vec()))
-            }
+            Some((start, body)) if is_dense(start, bytes.len()) => Ok(Self::Dense(body.as_chunks().0.to_vec())),
             Some(([b'H', b'Y', b'L', b'L', 1, ..], runs)) => expand(runs).map(Self::Sparse).ok_or(Invalid::Runs),
             _ => Err(Invalid::Header),
         }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let with_header = |encoding: u8, body: &[u8]| [b"HYLL", &[encoding][..], &[0; 10], &[0x80], body].concat();
+        let with_header = |encoding: u8, body: &[u8]| [&header(encoding), body].concat();
         match self {
             Self::Dense(packed) => with_header(0, packed.as_flattened()),
             Self::Sparse(registers) => match compress(registers) {
@@ -71,10 +103,7 @@ impl Counter {
 
     /// Adds an element; returns whether a register has changed.
     pub(crate) fn add(&mut self, element: &[u8]) -> bool {
-        let hash = murmur(element);
-        let index = u16::try_from(hash % REGISTERS as u64).expect("the remainder is small");
-        let rank = u8::try_from((hash >> INDEX_BITS).trailing_zeros().min(RANK_BITS) + 1).expect("a hash has 64 bits");
-        self.raise(Register { index, rank })
+        self.raise(Register::of(element))
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
@@ -297,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_merge_equals_the_counter_of_all_elements_in_both_encodings() {
-        let of = |elements: std::ops::Range<u32>| {
+        let of = |elements: Range<u32>| {
             let mut counter = Counter::default();
             elements.for_each(|element| _ = counter.add(&element.to_le_bytes()));
             Counter::decode(&counter.encode()).unwrap()

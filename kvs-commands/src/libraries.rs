@@ -39,18 +39,18 @@ impl Libraries {
     pub(crate) fn read(draft: &mut Draft) -> Result<Self> {
         draft
             .own(INDEX)?
-            .map_or(Ok(Self::default()), |index| serde_json::from_slice(&index.value).map_err(|_| damaged()))
+            .map_or(Ok(Self::default()), |index| serde_json::from_slice(&index.text()).map_err(|_| damaged()))
     }
 
     pub(crate) fn source(draft: &mut Draft, name: &str) -> Result<Vec<u8>> {
-        draft.own(&key_of(name))?.map(|source| source.value.clone()).ok_or_else(damaged)
+        draft.own(&key_of(name))?.map(|source| source.into_held().value).ok_or_else(damaged)
     }
 
     /// A function, and the script of its library.
     pub(crate) fn callee(draft: &mut Draft, name: &[u8]) -> Result<(Arc<Callee>, Arc<Script>)> {
         let (not_found, scripts) = (|| Failure::invalid("Function not found"), draft.scripts);
         let (index, name) = (draft.own(INDEX)?.ok_or_else(not_found)?, name.to_ascii_lowercase());
-        if let Some(callee) = scripts.callees.with(&index.value, |known| known.get(&name).cloned())
+        if let Some(callee) = scripts.callees.with(&index.text(), |known| known.get(&name).cloned())
             && let Some(script) = scripts.find(callee.digest.as_bytes())
         {
             return Ok((callee, script));
@@ -60,7 +60,7 @@ impl Libraries {
         let script = scripts.load(&script_of(split_header(&Self::source(draft, library)?)?.1))?;
         let is_read_only = function.flags.iter().any(|flag| flag == "no-writes");
         let callee = Arc::new(Callee { name: function.name.clone(), digest: script.digest().into(), is_read_only });
-        scripts.callees.with(&index.value, |known| known.insert(name, Arc::clone(&callee)));
+        scripts.callees.with(&index.text(), |known| known.insert(name, Arc::clone(&callee)));
         Ok((callee, script))
     }
 

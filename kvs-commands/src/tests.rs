@@ -175,7 +175,7 @@ fn a_deadline_ends_scripts_and_reads_and_keeps_the_cache_of_scripts() {
         let mut reads = 0;
         let mut read = |_: &[u8], _| {
             reads += 1;
-            Ok(None)
+            Ok(None::<kvs_engine::Held>)
         };
         let mut draft = kvs_engine::Draft::new(&mut read, kvs_engine::Limits::default(), 0);
         let is_in_time = kvs_engine::deadline::within(limit, || batch(line).run(&mut draft)).is_some();

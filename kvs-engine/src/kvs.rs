@@ -6,6 +6,7 @@
 //! | component | work |
 //! |---|---|
 //! | [`read`] | finds a key in the [`index`], reads its [`record`] from the [log](crate::log) and verifies it |
+//! | [`loader`] | reads keys for clients, and keeps the hot ones decoded |
 //! | [`mutate`] | locks the key's shard, appends a record and points the index at it |
 //! | [`update`] | runs programs, and operations that depend on the current values, under [`key_locks`] |
 //! | [`apply`] | stores the changes of a group's committed entries, without a draft |
@@ -36,6 +37,7 @@ mod expiry;
 mod headroom;
 pub(crate) mod index;
 mod key_locks;
+mod loader;
 mod location;
 mod lookups;
 mod mutate;

@@ -77,8 +77,8 @@ pub use engine::KvsEngine;
 pub use error::{Error, Measure, Result};
 pub use execution::cache;
 pub use execution::draft::{
-    CacheUpdate, Change, ChangedKey, Counting, Draft, Effects, Footprint, Held, KeyPage, KnownSource, Listed,
-    MemoryBudget, OpenString, Paged, Source, Writing, decimal_sum, version_of,
+    CacheUpdate, Change, ChangedKey, Content, ContentChange, Counting, Draft, Effects, Footprint, Held, KeyPage,
+    KnownSource, Listed, MemoryBudget, OpenString, Paged, Source, Writing, decimal_sum, version_of,
 };
 pub use execution::expired_fields;
 pub use execution::feed;
@@ -86,7 +86,7 @@ pub use execution::flushes;
 pub use execution::listings::Listing;
 pub use execution::moving;
 pub use execution::program::{Attempt, AttemptCause, Hold, Program};
-pub use execution::round::{Admission, History, Ran, Round, Work};
+pub use execution::round::{Admission, History, Ran, Round, Watchers, Work};
 pub use execution::stamps;
 pub use execution::step::{Step, Steps};
 pub use execution::write_counts::{WriteCounts, WrittenDatabases};

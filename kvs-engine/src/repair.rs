@@ -201,7 +201,7 @@ impl Plan {
         let mut source = self.salvage.source(self.storage.as_ref());
         self.salvage.entries(self.storage.as_ref(), &mut |key, mut held| {
             if held.is_paged() {
-                held = Draft::new(&mut source, Limits::default(), 0).join(&key, &held)?;
+                held = Draft::new(&mut source, Limits::default(), 0).join(&key, &held.into())?;
             }
             let Held { value, expires_at, kind } = held;
             let is_string = kind == Kind::String && !is_internal(&key);

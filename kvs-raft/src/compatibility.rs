@@ -4,7 +4,7 @@
 use kvs_engine::database::{PAGES, stored_key};
 use kvs_engine::feed::Event;
 use kvs_engine::moving::SHARD_KEY;
-use kvs_engine::{Held, Kind, Operation};
+use kvs_engine::{Change, Held, Kind, Operation};
 use openraft::EntryPayload;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -86,15 +86,19 @@ struct FirstBatch {
     operations: Vec<Operation>,
 }
 
+fn changes_of(changes: impl IntoIterator<Item = Change>) -> Changes {
+    Changes::new(changes.into_iter().map(|(key, held)| (key, held.map(Into::into))).collect())
+}
+
 #[test]
 fn effects_keep_their_form_and_only_other_databases_stop_an_old_member() {
     let round = |database| {
         let held = [Some(Held::new(b"1".into(), None)), Some(Held::new(b"2".into(), Some(4_102_444_800_000))), None];
         let keys = [b"a", b"b", b"c"].map(|key| stored_key(database, key).into_owned());
-        (keys.into_iter().zip(held).map(|(key, held)| change(key, held)).collect(), Changes::new())
+        (keys.into_iter().zip(held).map(|(key, held)| change(key, held)).collect(), changes_of([]))
     };
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-3.jsonl").lines().collect();
-    check_entry(lines[0], Default::default(), false, None);
+    check_entry(lines[0], (Vec::new(), changes_of([])), false, None);
     check_entry(lines[1], round(0), true, None);
     check_entry(lines[2], round(1), false, Some(3));
 }
@@ -107,11 +111,11 @@ fn collections_stop_an_old_member_but_messages_and_expiries_do_not() {
         Event::Message { channel: b"news".into(), payload: b"hello".into() },
         change(b"a".into(), Some(Held::new(b"1".into(), None))),
     ];
-    check_entry(lines[0], (events, Changes::new()), true, None);
+    check_entry(lines[0], (events, changes_of([])), true, None);
 
     let head = Some(Held::of_kind(Kind::SortedSet, b"head".into(), Some(4_102_444_800_000)));
     let page = ([PAGES, b"7/0"].concat(), Some(Held::new(b"page".into(), None)));
-    let changes = Changes::from([page, (b"a".into(), head.clone())]);
+    let changes = changes_of([page, (b"a".into(), head.clone())]);
     check_entry(lines[1], (vec![change(b"a".into(), head)], changes), false, Some(4));
 }
 
@@ -120,7 +124,7 @@ fn only_a_stream_with_consumer_groups_needs_level_6() {
     let lines = include_str!("../tests/fixtures/entries-6.jsonl").lines();
     for (line, (head, level)) in lines.zip([("1,,0,0-0,0[]", 4), ("1,,0,0-0,0[]0[7:group g,3:0-0;]", 6)]) {
         let head = Some(Held::of_kind(Kind::Stream, head.into(), None));
-        let changes = Changes::from([(b"a".into(), head.clone())]);
+        let changes = changes_of([(b"a".into(), head.clone())]);
         check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(level));
     }
 }
@@ -129,7 +133,7 @@ fn only_a_stream_with_consumer_groups_needs_level_6() {
 fn a_head_with_a_journal_needs_level_8_and_a_retired_one_makes_no_event() {
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-8.jsonl").lines().collect();
     let head = Some(Held::of_kind(Kind::List, b"1,7,1,,1[9/0;]+3-5".into(), None));
-    let changes = Changes::from([(b"a".into(), head.clone())]);
+    let changes = changes_of([(b"a".into(), head.clone())]);
     check_entry(lines[0], (vec![change(b"a".into(), head.clone())], changes), false, Some(8));
     let EntryPayload::Normal(proposal) = entry::decode(7, lines[1].as_bytes()).unwrap().payload else { panic!() };
     let batch = proposal.batch().unwrap();
@@ -141,7 +145,7 @@ fn a_head_with_a_journal_needs_level_8_and_a_retired_one_makes_no_event() {
 fn a_hash_with_a_field_that_expires_needs_level_11() {
     let line = include_str!("../tests/fixtures/entries-11.jsonl").trim_end();
     let head = Some(Held::of_kind(Kind::Hash, b"@7-7,2,,0,,0[#@7,1:f,1:v;]0[#7,1:f;]".into(), None));
-    let changes = Changes::from([(b"a".into(), head.clone())]);
+    let changes = changes_of([(b"a".into(), head.clone())]);
     check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(11));
 }
 
@@ -149,7 +153,7 @@ fn a_hash_with_a_field_that_expires_needs_level_11() {
 fn a_paged_string_needs_level_13() {
     let line = include_str!("../tests/fixtures/entries-13.jsonl").trim_end();
     let head = Some(Held::of_kind(Kind::List, b"$5000,1,,0,,0[0:;0:;]".into(), Some(4_102_444_800_000)));
-    let changes = Changes::from([(b"a".into(), head.clone())]);
+    let changes = changes_of([(b"a".into(), head.clone())]);
     check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(13));
 }
 

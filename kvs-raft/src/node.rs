@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use kvs_engine::feed::WatchedKeys;
 use kvs_engine::{Error, KvsEngine as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, Raft, RaftMetrics};
@@ -59,8 +60,6 @@ pub(crate) struct Node {
     pub(crate) elections: AtomicU64,
     /// The highest term for which another member has requested a vote.
     pub(crate) requested_term: AtomicU64,
-    /// Whether a `watch` has begun while this member was the leader. The probes of its member show that only later.
-    has_begun_watch: AtomicBool,
     /// How long this member has run rounds outside of the Raft thread, and when the running round began.
     rounds_time: Mutex<(Duration, Option<Instant>)>,
     /// Why this member can't found, join or change its group.
@@ -120,7 +119,6 @@ impl Node {
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
             requested_term: AtomicU64::new(0),
-            has_begun_watch: AtomicBool::new(false),
             rounds_time: Mutex::default(),
             problem: Mutex::default(),
             founding,
@@ -176,20 +174,11 @@ impl Node {
         others.try_fold(LEVEL, |level, (_, at)| Some(level.min(level_at(&at.addr)?)))
     }
 
-    /// Records that a round of this leader begins a `watch`.
-    pub(crate) fn record_watch(&self) {
-        self.has_begun_watch.store(true, Ordering::Relaxed);
-    }
-
-    /// Whether any member has had a `watch`, or has never answered a probe.
-    pub(crate) fn may_have_watchers(&self) -> bool {
-        if self.has_begun_watch.load(Ordering::Relaxed) || self.frontend.store.feed.wants_values() {
-            return true;
-        }
-
-        let others = self.raft.metrics().borrow_watched().membership_config.membership().nodes().skip(1).count();
-        let contacts = self.network.contacts_within(Duration::MAX);
-        contacts.len() < others || contacts.iter().any(|contact| contact.hello.has_watched)
+    /// The keys whose values a member may keep for a `watch`. A member of 0.9.0 does not report its prefixes.
+    pub(crate) fn watched_keys(&self) -> WatchedKeys {
+        let metrics = self.raft.metrics();
+        let level = Self::lowest_level(&metrics.borrow_watched(), |address| self.network.last_level(address));
+        if level == Some(LEVEL) { self.frontend.store.feed.watches.keys() } else { WatchedKeys::ALL }
     }
 
     /// Starts the time of a round, for [`Hello::rounds_ms`].
@@ -231,7 +220,7 @@ impl Node {
             has_data: store.get().stats().keys > 0 || self.local().metadata().former_group.is_some(),
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
-            has_watched: store.feed.wants_values(),
+            has_watched: !store.feed.watches.keys().is_empty(),
             is_damaged: self.local().damaged.is_set(),
             scrubbed_for: self.scrubbed_for.locked().clone(),
             voters,

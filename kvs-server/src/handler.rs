@@ -36,9 +36,11 @@ use std::time::Instant;
 
 use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Clients, ReadCommand, Registration, Request, Scripts, Value, to_outcome};
-use kvs_engine::{Attempt, AttemptCause, Backend, Completion, Outcome, PlainSet, Program as _, Work};
+use kvs_engine::database::stored_key;
+use kvs_engine::{Attempt, AttemptCause, Backend, Completion, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError, slow};
+use serde_json::json;
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
@@ -122,6 +124,7 @@ impl Handler {
             scripts: Arc::clone(&scripts),
             own_name: (server_info.replication)().map(|status| status.address),
             channels: Arc::clone(&channels),
+            watches: store.feed().map(|feed| Arc::clone(&feed.watches)).unwrap_or_default(),
             compaction: Compaction::new(&store, server_info.data_dir.clone(), Arc::clone(&copies)),
         });
         let asked = Arc::clone(&members);
@@ -375,8 +378,6 @@ impl Handler {
             Verb::Get { key } | Verb::Take { key } | Verb::SetIf { key, old: true, .. } if !is_reserved(key) => {
                 return Next::Reply(Reply::Refused(too_many_bytes()));
             }
-            // These verbs hold the value only briefly, so they run even without a reservation.
-            Verb::Exists { key } | Verb::Length { key } => drop(is_reserved(key)),
             _ => {}
         }
         let operation = operation_of(verb).expect("`prepare_verb` has answered the verbs without keys");
@@ -397,20 +398,33 @@ impl Handler {
             return Next::Reply(Reply::Refused(refusal));
         }
 
-        feed.keep_values();
+        feed.keep_strings();
         if !self.writes.is_of_group() {
             feed.start_history();
         }
+        let prefix = stored_key(database, &watch.prefix).into_owned();
+        let running = feed.watches.begin(&prefix);
+        let group = feed.group();
+        let watcher = Watcher::new(watch, database, (registration, running), feed, self.waiting.add_watcher());
+
         // The watch begins after a fence. A single server has then finished the writes that began without reporting
         // strings, and a member gets an entry, which gives it a position.
-        let watcher = Watcher::new(watch, database, registration, feed, self.waiting.add_watcher());
         let responses = Arc::clone(responses);
-        let begin = move |fenced: kvs_engine::Result<Outcome>| match fenced {
+        let completion = Completion::call(move |fenced| match fenced {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
             Err(error) => responses.finish(number, Reply::Engine(Err(error))),
-        };
+        });
         let work = Work::Program(Box::new(Batch::fence(Arc::clone(&self.scripts))));
-        Next::Submit(Submission { work, completion: Completion::call(begin), has_open_reply: false })
+        let Some(group) = group else { return Next::Submit(Submission { work, completion, has_open_reply: false }) };
+
+        // The watch may resume on any member, so all of them must keep its values from the fence on.
+        let store = Arc::clone(&self.store);
+        let submit_fence = move |_| {
+            store.enqueue(work, completion);
+            store.kick();
+        };
+        group.ask_members(json!(Question::Watch(prefix)).to_string(), Box::new(submit_fence));
+        Next::Deferred
     }
 
     /// Makes a Redis command or transaction a program, or answers a command that needs no key.

@@ -9,7 +9,7 @@ use kvs_objects::archive::bursts::Bursts;
 use kvs_objects::archive::changes::{Digest, Event, Line, State};
 use kvs_objects::archive::time;
 use kvs_protocol::shards::Moved;
-use kvs_testing::resp::{Client, Reply, error};
+use kvs_testing::resp::{Client, Reply, command, error};
 use kvs_testing::{Group, sized, take_permit};
 
 use super::{Scene, content, moment, ready};
@@ -260,6 +260,36 @@ fn a_paged_string_is_a_string_in_a_history_a_restore_and_an_export() {
     let events = Vec::from_iter(scene.history("session").into_iter().map(|line| line.event));
     assert!(events.contains(&Event::Changed(state("string", 10_001))), "{events:?}");
     assert!(scene.restored(&before) == exported);
+}
+
+#[test]
+fn the_history_of_a_renewed_session_has_each_value_that_was_set() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+
+    let values =
+        [("a", 2_000), ("b", 2_000), ("c", 70_000), ("d", 70_000), ("e", 600)].map(|(it, bytes)| it.repeat(bytes));
+    for value in &values {
+        // These changes would share an entry, if each did not replace the pages of the one before.
+        let set = command(&["SET", "session", value, "EX", "1000"]);
+        let lines = [set, command(&["SETRANGE", "session", "0", "!"]), command(&["EXPIRE", "session", "2000"])];
+        client.send(lines.concat());
+        (0..3).for_each(|_| assert_eq!(error(&client.reply().unwrap()), None));
+        ["GET session", "GET session", "EXPIRE session 3000"].iter().for_each(|line| drop(client.run(line)));
+    }
+    scene.wait_until_archived();
+
+    let printed = scene.succeed("kvs-client history --from TARGET session --values");
+    for value in values {
+        let line = format!("{} bytes", value.len());
+        let start = format!(": {}\n", &value[..value.len().min(1024)]);
+        assert!(
+            printed.split_inclusive('\n').any(|it| it.contains(&line) && it.ends_with(&start)),
+            "{line}: {printed}"
+        );
+    }
 }
 
 #[test]

@@ -51,6 +51,8 @@ impl Shape {
             return Ok(Outcome::Stored(true));
         }
         match (self, result?) {
+            (Self::Exists, Outcome::Number(_)) => Ok(Outcome::Stored(true)),
+            // A leader of 0.9.0 sends the value in place of its length.
             (Self::Exists, Outcome::Value(value)) => Ok(Outcome::Stored(value.is_some())),
             (Self::Length, Outcome::Value(Some(value))) => {
                 Ok(Outcome::Number(value.len().try_into().unwrap_or(i64::MAX)))

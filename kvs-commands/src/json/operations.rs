@@ -10,7 +10,10 @@ use kvs_protocol::{Action, Change, Expected, Expiry, Update, Verb};
 #[must_use]
 pub fn operation_of(verb: Verb) -> Option<Operation> {
     Some(match verb {
-        Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } => Operation::Get { key },
+        Verb::Get { key } => Operation::Get { key },
+        Verb::Exists { key } | Verb::Length { key } => {
+            Operation::Update { key, condition: kvs_engine::Expected::Anything, action: kvs_engine::Action::ReadLength }
+        }
         Verb::Set { key, value } => Operation::Set { key, value },
         Verb::SetIf { key, value, condition, old } => {
             Operation::SetIf { key, value, condition: condition_of(condition), old }

@@ -1,14 +1,18 @@
 //! Implements the commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte.
 
+use std::iter::zip;
 use std::ops::Range;
 
-use kvs_engine::Held;
+use kvs_engine::{Held, OpenString};
 
 use super::range::{bit_at, bit_offset, clamped, set_bit};
 use crate::args::{Args, Keys, ONE_KEY, integer};
 use crate::draft::Draft;
 use crate::row::{READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
+
+/// A search reads this many bits, and then twice as many each time.
+const FIRST_SEARCHED_BITS: usize = 8 * 4096;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -52,17 +56,21 @@ fn setbit(draft: &mut Draft, mut args: Args) -> Result<Value> {
 
 /// `BITCOUNT key [first last [BYTE | BIT]]`.
 fn bitcount(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let Some(mut value) = draft.value(&args.key())? else { return Ok(Value::Integer(0)) };
+    let mut string = draft.open_string(&args.key())?;
+    if !string.exists() {
+        return Ok(Value::Integer(0));
+    }
     let bits = match args.rest() {
-        [] => 0..8 * value.len(),
+        [] => 0..8 * string.length(),
         [first, last] | [first, last, _] => match (integer(first)?, integer(last)?) {
             (first @ ..0, last @ ..0) if first > last => 0..0,
-            (first, last) => bit_range(first, last, args.rest().get(2), value.len())?,
+            (first, last) => bit_range(first, last, args.rest().get(2), string.length())?,
         },
         _ => return Err(Failure::syntax()),
     };
 
-    let (words, rest) = isolate(&mut value, &bits, false).as_chunks();
+    let bytes = isolate(&mut string, &bits, false)?;
+    let (words, rest) = bytes.as_chunks();
     let in_words: u64 = words.iter().map(|word| u64::from(u64::from_ne_bytes(*word).count_ones())).sum();
     let in_rest: u64 = rest.iter().map(|byte| u64::from(byte.count_ones())).sum();
     Ok(Value::count(in_words + in_rest))
@@ -72,20 +80,23 @@ fn bitcount(draft: &mut Draft, mut args: Args) -> Result<Value> {
 fn bitpos(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let bit @ (0 | 1) = args.integer()? else { return Err(Failure::invalid("The bit argument must be 1 or 0.")) };
-    let Some(mut value) = draft.value(&key)? else { return Ok(Value::Integer(-bit)) };
+    let mut string = draft.open_string(&key)?;
+    if !string.exists() {
+        return Ok(Value::Integer(-bit));
+    }
     let bits = match args.rest() {
-        [] => 0..8 * value.len(),
-        [first] => bit_range(integer(first)?, -1, None, value.len())?,
-        [first, last] => bit_range(integer(first)?, integer(last)?, None, value.len())?,
+        [] => 0..8 * string.length(),
+        [first] => bit_range(integer(first)?, -1, None, string.length())?,
+        [first, last] => bit_range(integer(first)?, integer(last)?, None, string.length())?,
         [first, last, unit] => {
             let first = integer(first)?;
             is_in_bits(Some(unit))?;
-            bit_range(first, integer(last)?, Some(unit), value.len())?
+            bit_range(first, integer(last)?, Some(unit), string.length())?
         }
         _ => return Err(Failure::syntax()),
     };
 
-    let found = first_bit(isolate(&mut value, &bits, bit == 0), bit == 1).map(|offset| bits.start / 8 * 8 + offset);
+    let found = find_bit(&mut string, bits.clone(), bit == 1)?;
     // Without a last position, the value counts as padded with zeros.
     let padding = (bit == 0 && args.rest().len() < 2 && !bits.is_empty()).then_some(bits.end);
     Ok(found.or(padding).map_or(Value::Integer(-1), Value::count))
@@ -94,19 +105,19 @@ fn bitpos(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `BITOP AND | OR | XOR | NOT destination key [key ...]`.
 fn bitop(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (operation, destination) = (args.option().unwrap_or_default(), args.key());
-    let combine: fn(u8, u8) -> u8 = match (&operation[..], args.rest().len()) {
-        ("and", _) => |one, other| one & other,
-        ("or", _) => |one, other| one | other,
-        ("xor", _) | ("not", 1) => |one, other| one ^ other,
+    let combine: fn(&mut [u8], &[u8]) = match (&operation[..], args.rest().len()) {
+        ("and", _) => |one, other| zip(one, other).for_each(|(one, other)| *one &= other),
+        ("or", _) => |one, other| zip(one, other).for_each(|(one, other)| *one |= other),
+        ("xor", _) | ("not", 1) => |one, other| zip(one, other).for_each(|(one, other)| *one ^= other),
         ("not", _) => return Err(Failure::invalid("BITOP NOT must be called with a single source key.")),
         _ => return Err(Failure::syntax()),
     };
     let mut result = draft.value(&args.key())?.unwrap_or_default();
     for key in args.keys() {
-        let value = draft.value(&key)?.unwrap_or_default();
+        let mut value = draft.value(&key)?.unwrap_or_default();
         result.resize(result.len().max(value.len()), 0);
-        let padded = value.into_iter().chain(std::iter::repeat(0));
-        result.iter_mut().zip(padded).for_each(|(byte, other)| *byte = combine(*byte, other));
+        value.resize(result.len(), 0);
+        combine(&mut result, &value);
     }
     if operation == "not" {
         result.iter_mut().for_each(|byte| *byte = !*byte);
@@ -135,12 +146,27 @@ fn is_in_bits(unit: Option<&&[u8]>) -> Result<bool> {
 }
 
 /// The bytes that contain a range of bits. Their other bits become `filler`.
-fn isolate<'a>(value: &'a mut [u8], bits: &Range<usize>, filler: bool) -> &'a [u8] {
-    let bytes = bits.start / 8..bits.end.div_ceil(8);
-    for offset in (8 * bytes.start..bits.start).chain(bits.end..8 * bytes.end) {
-        set_bit(value, offset, filler);
+fn isolate(string: &mut OpenString, bits: &Range<usize>, filler: bool) -> Result<Vec<u8>> {
+    let first = bits.start / 8 * 8;
+    let mut bytes = string.read(bits.start / 8..bits.end.div_ceil(8))?;
+    for offset in (first..bits.start).chain(bits.end..first + 8 * bytes.len()) {
+        set_bit(&mut bytes, offset - first, filler);
     }
-    &value[bytes]
+    Ok(bytes)
+}
+
+/// The offset of the first of these bits that is set, or of the first that is clear. Reads little beyond that bit.
+fn find_bit(string: &mut OpenString, mut bits: Range<usize>, is_set: bool) -> Result<Option<usize>> {
+    let mut step = FIRST_SEARCHED_BITS;
+    while !bits.is_empty() {
+        let searched = bits.start..bits.end.min(bits.start + step);
+        if let Some(offset) = first_bit(&isolate(string, &searched, !is_set)?, is_set) {
+            return Ok(Some(searched.start / 8 * 8 + offset));
+        }
+        bits.start = searched.end;
+        step *= 2;
+    }
+    Ok(None)
 }
 
 /// The offset of the first bit that is set, or of the first that is clear.
@@ -162,9 +188,11 @@ mod tests {
             [3, 13, 155].into_iter().for_each(|offset| set_bit(&mut value, offset, is_set));
 
             for bits in (0..=160).flat_map(|end| (0..=end).map(move |start| start..end)) {
-                let found = first_bit(isolate(&mut value.clone(), &bits, !is_set), is_set);
+                let mut source = |_: &[u8], _| Ok(Some(Held::new(value.to_vec(), None)));
+                let mut draft = kvs_engine::Draft::new(&mut source, kvs_engine::Limits::default(), 0);
+                let found = find_bit(&mut OpenString::open(&mut draft, b"key").unwrap(), bits.clone(), is_set).unwrap();
                 let expected = bits.clone().find(|offset| bit_at(&value, *offset) == is_set);
-                assert_eq!(found.map(|offset| bits.start / 8 * 8 + offset), expected, "{bits:?}");
+                assert_eq!(found, expected, "{bits:?}");
             }
         }
     }

@@ -20,14 +20,15 @@ pub(super) enum Condition<'a> {
 }
 
 impl Condition<'_> {
-    pub(super) fn holds(self, old: Option<&Held>) -> bool {
-        match self {
+    /// Reads only as much of the key as the condition needs.
+    pub(super) fn holds(self, draft: &mut Draft, key: &Key) -> Result<bool> {
+        Ok(match self {
             Self::Always => true,
-            Self::Missing => old.is_none(),
-            Self::Present => old.is_some(),
-            Self::Equal(value) => old.is_some_and(|old| old.value == value),
-            Self::Different(value) => old.is_none_or(|old| old.value != value),
-        }
+            Self::Missing => !draft.exists(key)?,
+            Self::Present => draft.exists(key)?,
+            Self::Equal(value) => draft.open_string(key)?.equals(value)?,
+            Self::Different(value) => !draft.open_string(key)?.equals(value)?,
+        })
     }
 }
 
@@ -62,20 +63,11 @@ impl<'a> SetOptions<'a> {
         Ok(options)
     }
 
-    /// Reads as much of a key as the options need.
-    pub(super) fn read_old(&self, draft: &mut Draft, key: &Key) -> Result<Option<Held>> {
-        match self.condition {
-            _ if self.returns_old => draft.string(key),
-            Condition::Equal(_) | Condition::Different(_) => draft.string(key),
-            Condition::Always if !self.keeps_expiry => Ok(None),
-            _ => draft.peek(key),
-        }
-    }
-
-    /// The string that replaces `old`.
-    pub(super) fn replacement(&self, old: Option<&Held>, value: &[u8]) -> Held {
-        let expires_at = if self.keeps_expiry { old.and_then(|old| old.expires_at) } else { self.expires_at };
-        Held::new(value.to_vec(), expires_at)
+    /// Stores a value with the expiry of the options.
+    pub(super) fn store(&self, draft: &mut Draft, key: &Key, value: &[u8]) -> Result<()> {
+        let expires_at =
+            if self.keeps_expiry { draft.peek(key)?.and_then(|old| old.expires_at) } else { self.expires_at };
+        draft.put(key, Held::new(value.to_vec(), expires_at))
     }
 }
 

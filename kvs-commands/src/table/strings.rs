@@ -68,13 +68,13 @@ fn set(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let value = args.word();
     let options = SetOptions::parse(args, draft.now())?;
-    let old = options.read_old(draft, &key)?;
-    let is_stored = options.condition.holds(old.as_ref());
+    let old = if options.returns_old { draft.value(&key)? } else { None };
+    let is_stored = options.condition.holds(draft, &key)?;
     if is_stored {
-        draft.put(&key, options.replacement(old.as_ref(), value))?;
+        options.store(draft, &key, value)?;
     }
     if options.returns_old {
-        return Ok(Value::bytes_or_nil(old.map(|old| old.value)));
+        return Ok(Value::bytes_or_nil(old));
     }
     Ok(if is_stored { OK } else { Value::Nil })
 }
@@ -116,8 +116,7 @@ fn getdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `DELIFEQ key value`.
 fn delifeq(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
-    let old = draft.string(&key)?;
-    Ok(Value::flag(Condition::Equal(args.word()).holds(old.as_ref()) && draft.remove(&key)?))
+    Ok(Value::flag(Condition::Equal(args.word()).holds(draft, &key)? && draft.remove(&key)?))
 }
 
 /// `DELEX key [IFEQ value | IFNE value]`. As in Redis, the condition of a missing key is not checked.
@@ -128,8 +127,8 @@ fn delex(draft: &mut Draft, mut args: Args) -> Result<Value> {
         [option, value] => (lower(option), *value),
         _ => return Err(Failure::wrong_count(args.command)),
     };
-    let Some(old) = draft.get(&key)? else { return Ok(Value::flag(false)) };
-    if old.kind != Kind::String {
+    let Some(kind) = draft.kind(&key)? else { return Ok(Value::flag(false)) };
+    if kind != Kind::String {
         return Err(Failure::invalid("Key should be of string type if conditions are specified"));
     }
     let condition = match &option[..] {
@@ -138,7 +137,7 @@ fn delex(draft: &mut Draft, mut args: Args) -> Result<Value> {
         "ifdeq" | "ifdne" => return Err(Failure::invalid("digests are not supported; use IFEQ or IFNE")),
         _ => return Err(Failure::invalid("Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")),
     };
-    Ok(Value::flag(condition.holds(Some(&old)) && draft.remove(&key)?))
+    Ok(Value::flag(condition.holds(draft, &key)? && draft.remove(&key)?))
 }
 
 /// `GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST]`.
@@ -217,13 +216,12 @@ fn msetex(draft: &mut Draft, mut args: Args) -> Result<Value> {
     }
     let options = SetOptions::parse(args, draft.now())?;
     for (key, _) in &pairs {
-        if !options.condition.holds(options.read_old(draft, key)?.as_ref()) {
+        if !options.condition.holds(draft, key)? {
             return Ok(Value::flag(false));
         }
     }
     for (key, value) in &pairs {
-        let old = options.read_old(draft, key)?;
-        draft.put(key, options.replacement(old.as_ref(), value))?;
+        options.store(draft, key, value)?;
     }
     Ok(Value::flag(true))
 }

@@ -1,6 +1,6 @@
 //! Counts the records that the commands on several sets read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvs_engine::{Draft, Held, Limits, Program as _};
@@ -11,12 +11,12 @@ use crate::encoding::unwrap;
 use crate::testing::connection::Route;
 use crate::{Batch, Request};
 
-/// Runs a command on stored keys, and returns its reply and the number of its reads.
+/// Runs a command on stored keys, and returns its reply and the number of records that it has read.
 fn run(keys: &mut BTreeMap<Vec<u8>, Held>, line: &str) -> (String, usize) {
     let Request::Command(command) = connect(Route::Direct).accept_line(line).request else { panic!("{line}") };
-    let mut reads = 0;
+    let mut reads = BTreeSet::new();
     let mut source = |key: &[u8], _| {
-        reads += 1;
+        reads.insert(key.to_vec());
         Ok(keys.get(key).cloned())
     };
 
@@ -24,7 +24,7 @@ fn run(keys: &mut BTreeMap<Vec<u8>, Held>, line: &str) -> (String, usize) {
     let outcome = Batch::of_command(command, Version::Two, Arc::default()).run(&mut draft).unwrap();
     let changes = draft.finish().unwrap().changes;
     keys.extend(changes.into_iter().filter_map(|(key, held)| Some((key, held?))));
-    (String::from_utf8(unwrap(outcome).unwrap()).unwrap(), reads)
+    (String::from_utf8(unwrap(outcome).unwrap()).unwrap(), reads.len())
 }
 
 #[test]

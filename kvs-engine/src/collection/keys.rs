@@ -1,8 +1,8 @@
 //! Renames and copies keys of any type.
 
 use crate::error::{Error, Result};
+use crate::execution::draft::Draft;
 use crate::execution::draft::btree::pages::{Pages, copied_id};
-use crate::execution::draft::{Draft, Held};
 use crate::interface::kind::Kind;
 use crate::pages::head::entry::Entry;
 use crate::pages::head::node::Node;
@@ -45,8 +45,8 @@ pub fn copy(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
 /// Copies all pages below a node to the same numbers of another id.
 fn copy_pages(pages: &mut Pages<'_, '_>, node: &Node, new_id: u128) -> Result<()> {
     for page in node.entries().flat_map(Entry::item_pages) {
-        let copied = Held::new(pages.read(page)?, None);
-        pages.draft.put_head(page_key(new_id, page), Some(copied))?;
+        let copied = pages.read(page)?;
+        pages.draft.put_content(page_key(new_id, page), Some(copied))?;
     }
     for index in (0..node.len()).filter(|_| !node.is_leaf()) {
         let (page, child) = pages.child(node, index)?;

@@ -64,11 +64,15 @@ impl<'a, 's> List<'a, 's> {
     /// Like [`insert`](Self::insert), for several elements.
     pub fn insert_all<'v>(&mut self, index: u64, values: impl IntoIterator<Item = &'v [u8]>) -> Result<()> {
         let before = self.len();
-        self.0.tree(Order::Position)?.insert_all(index, values, |pages, value, leaf| {
+        let mut tree = self.0.tree(Order::Position)?;
+        tree.insert_all(index, values, |pages, value, leaf| {
             pages.draft.limits().check_value(value)?;
             leaf.push(Entry::element(b"", pages.store(value)?, None));
             Ok(())
         })?;
+        if tree.root.count() > before && tree.has_busy_root() {
+            tree.page_root()?;
+        }
         self.0.save_changes(self.len() - before).map(drop)
     }
 

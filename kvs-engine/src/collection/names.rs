@@ -143,7 +143,20 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
             self.sort_by_hash()?;
             rank = self.find(name)?.map_or_else(|rank| rank, |equal| equal.rank);
         }
-        self.tree.insert(rank, Entry { label: &hex_digits(self.tree.pages.hash(name)), ..entry }).map(|()| name_item)
+        self.tree.insert(rank, Entry { label: &hex_digits(self.tree.pages.hash(name)), ..entry })?;
+        self.shrink();
+        Ok(name_item)
+    }
+
+    /// Moves the root to a page if it is [busy](Tree::has_busy_root).
+    pub(super) fn page_busy_root(&mut self) -> Result<()> {
+        if !self.tree.has_busy_root() {
+            return Ok(());
+        }
+        if self.is_small() {
+            self.sort_by_hash()?;
+        }
+        self.tree.page_root()
     }
 
     /// Changes the value of an element.

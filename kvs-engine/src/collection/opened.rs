@@ -4,13 +4,13 @@
 //! Invariant: the second root is parsed and checked before its tree is lent, and before the head is written.
 
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::error::{Error, Measure, Result};
 use crate::execution::draft::btree::Tree;
 use crate::execution::draft::btree::order::Order;
 use crate::execution::draft::btree::pages::Pages;
-use crate::execution::draft::{Collection, Draft};
+use crate::execution::draft::{Collection, Content, Draft, Pace};
 use crate::interface::kind::Kind;
 use crate::interface::limits::check;
 use crate::pages::head::entry::{Entry, Item};
@@ -34,23 +34,34 @@ pub(super) struct Opened<'a, 's> {
     pub(super) key: Vec<u8>,
     kind: Kind,
     expires_at: Option<u64>,
+    pace: Pace,
     exists: bool,
     /// The stored collection, while `head` lacks its second root.
-    partial: Option<Rc<Collection>>,
+    partial: Option<Arc<Collection>>,
 }
 
 impl<'a, 's> Opened<'a, 's> {
     pub(super) fn new(draft: &'a mut Draft<'s>, key: &[u8], kind: Kind) -> Result<Self> {
         draft.limits().check_key(key)?;
-        let stored = draft.collection(key, kind)?;
+        let content = draft.content(key)?;
+        if content.as_ref().is_some_and(|content| content.client_kind() != kind) {
+            return Err(Error::WrongType);
+        }
+        let expires_at = content.as_ref().and_then(|content| content.expires_at);
+        let stored = content.map(Content::into_start_of_collection).transpose()?;
         let head = stored.as_ref().map_or_else(Head::default, |stored| stored.head.clone());
+        let pace = stored.as_ref().map(|stored| stored.pace).unwrap_or_default();
 
+        let mut pages = Pages::open(draft, key, &head)?;
+        // Pages would change the order of the elements of a small hash or set.
+        pages.is_busy = matches!(kind, Kind::List | Kind::SortedSet) && pages.draft.may_journal(pace);
         let opened = Self {
-            pages: Pages::open(draft, key, &head)?,
+            pages,
             head,
             key: key.to_vec(),
             kind,
-            expires_at: stored.as_ref().and_then(|stored| stored.expires_at),
+            expires_at,
+            pace,
             exists: stored.is_some(),
             partial: stored.filter(|stored| stored.second_leaf.is_some()),
         };
@@ -164,8 +175,8 @@ impl<'a, 's> Opened<'a, 's> {
         self.complete_head()?;
         self.pages.update(&mut self.head);
         self.exists = self.len() > 0 || self.kind == Kind::Stream;
-        let collection = || Collection::new(self.head.clone(), self.kind, self.expires_at);
-        let content = self.exists.then(|| collection().into());
+        self.pace = self.pace.after_change(self.pages.draft.now());
+        let content = self.exists.then(|| Content::of_head(self.kind, self.head.clone(), self.pace, self.expires_at));
         if !self.exists {
             self.pages.dispose(&mut self.head);
         }

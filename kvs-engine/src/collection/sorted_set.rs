@@ -101,6 +101,10 @@ impl<'a, 's> SortedSet<'a, 's> {
         let mut scores = self.0.tree(Order::Score)?;
         let rank = scores.count_below(Target { number: Some(score_number(score)), name: Some(member) }, false)?;
         scores.insert(rank, Entry::element(label.as_bytes(), name.shared(), None))?;
+        if scores.has_busy_root() {
+            scores.page_root()?;
+        }
+        Names::of(&mut self.0).page_busy_root()?;
         self.0.save().map(|()| [old, chosen])
     }
 

@@ -37,7 +37,7 @@ pub struct Cache {
     pub max_data_bytes: Option<u64>,
     /// Returns the size of the smallest volume among the other members of a group.
     pub smallest_volume_bytes: Option<Arc<dyn Fn() -> Option<u64> + Send + Sync>>,
-    /// The number of keys of all kinds for which the index has memory; `None` for any number.
+    /// The number of keys and pages for which the index has memory; `None` for any number.
     pub max_keys: Option<u64>,
     /// Like [`Options::remove_expired`](crate::Options::remove_expired), for evictions.
     pub replicate: Option<ReplicateEviction>,

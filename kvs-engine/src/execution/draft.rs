@@ -12,8 +12,10 @@ pub(crate) mod btree;
 mod changes;
 mod content;
 mod decimal;
+mod held;
 mod memory;
 mod operations;
+mod pace;
 mod parts;
 mod seal;
 mod source;
@@ -21,20 +23,23 @@ mod strings;
 mod trees;
 mod upkeep;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::Hasher as _;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
 use changes::Changes;
-pub(crate) use content::{Collection, Content, ContentChange};
+pub(crate) use changes::{Changed, ChangedKeys, Slot};
+pub(crate) use content::Collection;
+pub use content::{Content, ContentChange};
 pub use decimal::sum as decimal_sum;
+pub use held::{Change, Held};
 pub use memory::{Footprint, MemoryBudget};
+pub(crate) use pace::Pace;
 pub use seal::CacheUpdate;
-pub(crate) use seal::Sealed;
-pub use source::{Change, Counting, Held, KeyPage, KnownSource, Listed, Paged, Source};
+pub(crate) use seal::{Sealed, SealedHead};
+pub use source::{Counting, KeyPage, KnownSource, Listed, Paged, Source};
 pub(crate) use source::{check_listed, collect_listed};
 pub use strings::OpenString;
 pub use trees::Writing;
@@ -51,13 +56,11 @@ use crate::interface::limits::{Limits, ProgramLimits, check};
 use crate::interface::reserve_share::ReserveShare;
 use crate::interface::text::added_bytes;
 use crate::pages::head::node::Node;
-use crate::pages::head::{Head, page_key, parse_head, parse_page, without_journal};
+use crate::pages::head::{Head, damaged_head, page_key, parse_page, without_journal};
 use crate::pages::node_cache::NodeCache;
 use crate::system::deadline;
 use crate::system::sync::Lock as _;
 
-/// The maximum number of unchanged heads that stay parsed.
-const MAX_PARSED: usize = 512;
 /// A request removes expired fields until its changes reach `1 / TRIM_SHARE` of their limit.
 const TRIM_SHARE: usize = 4;
 /// The keys and nodes of a paged string take less than `1 / PAGING_SHARE` of its size.
@@ -95,16 +98,12 @@ pub struct ChangedKey {
 pub struct Draft<'a> {
     source: &'a mut dyn Source,
     changes: Changes,
-    /// Heads as the source has them.
-    parsed: BTreeMap<Vec<u8>, Rc<Collection>>,
-    /// The last key of [`get_shared`](Self::get_shared), as the source has it.
-    shared: Option<(Vec<u8>, Rc<Held>)>,
     trees: Trees,
     has_missed: bool,
     /// The collections whose journals are to be retired.
-    idle: Vec<(Vec<u8>, Held)>,
+    idle: Vec<(Vec<u8>, Content)>,
     upkeep: Upkeep,
-    request: Request,
+    pub(crate) request: Request,
     /// The writes of watched keys.
     pub stamps: DraftStamps,
     /// The flushes that hide keys.
@@ -114,10 +113,6 @@ pub struct Draft<'a> {
     adds_trash: bool,
     /// Whether the source or the changes may have a collection.
     may_have_collections: bool,
-    /// `None` unless the changes become an [entry of a group's log](Self::prepare_for_entry).
-    pub(crate) group_may_have_watchers: Option<&'a dyn Fn() -> bool>,
-    /// Whether the events of a round need the whole values of paged strings.
-    pub(crate) joins_events: bool,
     limits: Limits,
     now: u64,
 }
@@ -137,7 +132,7 @@ pub(crate) struct Request {
     pub(crate) granted: Option<ReserveShare>,
     message_bytes: usize,
     /// See [`Draft::retire_journal`].
-    idle: Option<(Vec<u8>, Held)>,
+    idle: Option<(Vec<u8>, Content)>,
     /// Why the changes must not be stored.
     failure: Option<Error>,
     limits: ProgramLimits,
@@ -148,6 +143,8 @@ pub(crate) struct Request {
     result_bytes: usize,
     /// Whether the request has written the pages of a string.
     has_paged_string: bool,
+    /// Whether it has stored a whole value in such pages.
+    pub(crate) has_stored_pages: bool,
 }
 
 impl Request {
@@ -165,8 +162,10 @@ impl Request {
         std::mem::take(&mut self.messages)
     }
 
-    fn check(&self) -> Result<()> {
-        self.failure.clone().filter(|_| self.has_effect() || self.is_over_budget).map_or(Ok(()), Err)
+    /// Fails if the changes must not be stored.
+    #[inline]
+    pub(crate) fn check(&self) -> Result<()> {
+        self.failure.as_ref().filter(|_| self.has_effect() || self.is_over_budget).cloned().map_or(Ok(()), Err)
     }
 }
 
@@ -185,8 +184,6 @@ impl<'a> Draft<'a> {
             may_have_collections: source.may_have_collections(),
             source,
             changes: Changes::default(),
-            parsed: BTreeMap::new(),
-            shared: None,
             trees: Trees::default(),
             has_missed: false,
             idle: Vec::new(),
@@ -196,8 +193,6 @@ impl<'a> Draft<'a> {
             flushes: DraftFlushes::default(),
             may_use_reserve: false,
             adds_trash: true,
-            group_may_have_watchers: None,
-            joins_events: false,
             limits,
             now,
         }
@@ -206,12 +201,6 @@ impl<'a> Draft<'a> {
     /// Makes the draft use the cache of its store. Call it before the first read.
     pub(crate) fn share(&mut self, cache: &Arc<NodeCache>, writing: Writing) {
         (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
-    }
-
-    /// Prepares a round whose changes become one entry of a group's log. `may_have_watchers` says whether a member may
-    /// keep the values of changes for a `watch`. The round calls it only if it has changed a paged string.
-    pub fn prepare_for_entry(&mut self, may_have_watchers: &'a dyn Fn() -> bool) {
-        self.group_may_have_watchers = Some(may_have_watchers);
     }
 
     /// Makes the draft take part in the watches and flushes of its store. Call it before the first request.
@@ -286,9 +275,17 @@ impl<'a> Draft<'a> {
         self.limits
     }
 
-    /// Like [`get`](Self::get), but returns the head of a [paged](Held::is_paged) string.
-    pub(crate) fn stored(&mut self, key: &[u8]) -> Result<Option<Held>> {
+    /// Like [`get`](Self::get), but copies no value, and returns the head of a [paged](Held::is_paged) string.
+    ///
+    /// # Errors
+    /// The errors of the [`Source`].
+    pub fn content(&mut self, key: &[u8]) -> Result<Option<Content>> {
         self.read(key, true)
+    }
+
+    /// Like [`content`](Self::content), as the record of the key has it.
+    pub(crate) fn stored(&mut self, key: &[u8]) -> Result<Option<Held>> {
+        Ok(self.content(key)?.map(Content::into_held))
     }
 
     /// Like [`get`](Self::get), but may leave out the value.
@@ -296,10 +293,10 @@ impl<'a> Draft<'a> {
     /// # Errors
     /// The errors of the [`Source`].
     pub fn peek(&mut self, key: &[u8]) -> Result<Option<Held>> {
-        match self.read(key, false)? {
-            Some(head) if head.is_paged() => Ok(Some(Held::new(Vec::new(), head.expires_at))),
-            held => Ok(held),
-        }
+        Ok(self.read(key, false)?.map(|content| match content.field_times() {
+            Some(_) => content.into_held(),
+            None => Held::of_kind(content.client_kind(), Vec::new(), content.expires_at),
+        }))
     }
 
     /// The exact statistics of a database. Reads each of its keys.
@@ -352,27 +349,9 @@ impl<'a> Draft<'a> {
         self.check_size()
     }
 
-    /// The collection of a key, which must have this type; `None` if the key is missing.
-    pub(crate) fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Rc<Collection>>> {
-        let parse = |held: &Held| match held.client_kind() == kind {
-            true => Collection::parse_start(held).map(Rc::new),
-            false => Err(Error::WrongType),
-        };
-        let collection = match self.changes.get(key) {
-            Some(None) => return Ok(None),
-            Some(Some(Content::Collection(collection))) => Rc::clone(collection),
-            Some(Some(Content::Text(held))) => parse(held)?,
-            None if let Some(collection) = self.parsed.get(key) => Rc::clone(collection),
-            None => {
-                let Some(collection) = self.stored(key)?.as_ref().map(parse).transpose()? else { return Ok(None) };
-                if self.parsed.len() >= MAX_PARSED {
-                    self.parsed.clear();
-                }
-                self.parsed.insert(key.to_vec(), Rc::clone(&collection));
-                collection
-            }
-        };
-        if collection.kind == kind { Ok(Some(collection)) } else { Err(Error::WrongType) }
+    /// Whether the changes of a small collection with this pace would get a journal, if its root were in a page.
+    pub(crate) fn may_journal(&self, pace: Pace) -> bool {
+        pace.is_busy(self.now) && self.trees.writing == Writing::Patches
     }
 
     /// Prepares for reading the [nodes](Self::node) of the collection with this key.
@@ -429,9 +408,10 @@ impl<'a> Draft<'a> {
 
     /// Makes the draft retire the oldest records in the journal of a key, unless it changes the key.
     pub(crate) fn retire_journal(&mut self, key: &[u8]) -> Result<()> {
-        let Some(held) = self.stored(key)?.filter(|held| held.kind != Kind::String) else { return Ok(()) };
-        self.open_tree(key, &parse_head(&held.value)?)?;
-        (self.request.idle, self.request.needs_space) = (Some((key.to_vec(), held)), true);
+        let Some(content) = self.content(key)?.filter(|content| content.kind != Kind::String) else { return Ok(()) };
+        self.open_tree(key, &content.to_collection().ok_or_else(damaged_head)?.head)?;
+        self.request.idle = Some((key.to_vec(), content));
+        self.request.needs_space = true;
         Ok(())
     }
 
@@ -442,7 +422,13 @@ impl<'a> Draft<'a> {
 
     /// Whether a key has a change other than [upkeep](Upkeep).
     pub(crate) fn is_written(&self, key: &[u8]) -> bool {
-        self.upkeep.is_written(&self.changes, key)
+        self.changes.get(key).is_some_and(|content| !self.upkeep.has_made(key, content.as_ref()))
+    }
+
+    /// Whether all changes of a key are [upkeep](Upkeep).
+    #[inline]
+    pub(crate) fn is_upkeep(&self, changed: Changed<'_>) -> bool {
+        self.upkeep.has_made(changed.key, changed.content)
     }
 
     /// Records that the last change of a key is upkeep. The key must not have been [written](Self::is_written) before.
@@ -556,13 +542,13 @@ impl<'a> Draft<'a> {
     ) -> std::result::Result<(T, Vec<ChangedKey>), E> {
         self.in_savepoint(|draft, savepoint| {
             let (result, mut changed) = (work(draft)?, Vec::new());
-            for (key, existed) in draft.changes.keys_since(savepoint) {
+            for (Changed { key, content, .. }, existed) in draft.changes.since(savepoint) {
                 let existed = match existed {
                     Some(existed) => existed,
-                    None if draft.flushes.hides(&key) => false,
-                    None => draft.source.read(&key, false)?.is_some_and(|held| !held.has_ended(draft.now)),
+                    None if draft.flushes.hides(key) => false,
+                    None => draft.source.read(key, false)?.is_some_and(|old| !old.has_ended(draft.now)),
                 };
-                changed.push(ChangedKey { exists: matches!(draft.changes.get(&key), Some(Some(_))), key, existed });
+                changed.push(ChangedKey { key: key.to_vec(), existed, exists: content.is_some() });
             }
             Ok((result, changed))
         })
@@ -593,32 +579,29 @@ impl<'a> Draft<'a> {
         result
     }
 
-    /// Runs one request of a round. `work` gets the draft. `admit` gets the request and its changes in ascending key
-    /// order, which are returned too. After an error of either function, the request is undone.
-    pub(crate) fn run_request<T>(
-        &mut self,
-        work: impl FnOnce(&mut Self) -> Result<T>,
-        admit: impl FnOnce(&Request, &[ContentChange]) -> Result<()>,
-    ) -> Result<(T, Request, Vec<ContentChange>)> {
+    /// Begins one request of a round. It ends with [`keep_request`](Self::keep_request) or
+    /// [`undo_request`](Self::undo_request).
+    pub(crate) fn begin_request(&mut self) {
         self.changes.begin_request();
         self.may_use_reserve = false;
-        let result = work(self);
-        let mut request = std::mem::take(&mut self.request);
-        let idle = request.idle.take();
-        let admitted = result.and_then(|result| {
-            request.check()?;
-            let changes = self.changes.of_request();
-            admit(&request, &changes).map(|()| (result, request, changes))
-        });
-        if admitted.is_ok() {
-            self.idle.extend(idle);
-            self.changes.keep_request();
-            self.stamps.keep_request();
-        } else {
-            self.changes.roll_back_request();
-            self.stamps.roll_back(0);
-        }
-        admitted
+    }
+
+    /// The changes of the request in ascending key order, without those of internal keys.
+    pub(crate) fn changes_of_request(&self) -> ChangedKeys<'_> {
+        self.changes.of_request()
+    }
+
+    pub(crate) fn keep_request(&mut self) {
+        self.idle.extend(self.request.idle.take());
+        self.changes.keep_request();
+        self.stamps.keep_request();
+        self.request = Request::default();
+    }
+
+    pub(crate) fn undo_request(&mut self) {
+        self.changes.roll_back_request();
+        self.stamps.roll_back(0);
+        self.request = Request::default();
     }
 
     /// The size of all changed keys and values, in bytes.
@@ -640,6 +623,7 @@ impl<'a> Draft<'a> {
         self.take_flushes().commit();
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
+        let changes = changes.into_iter().map(|(key, content)| (key, content.map(Content::into_held))).collect();
         Ok(Effects { changes, is_changed, expired, messages, needs_space })
     }
 
@@ -652,7 +636,7 @@ impl<'a> Draft<'a> {
     /// message and no change, not even the removal of an expired key or field.
     #[must_use]
     pub fn has_only_read(&self) -> bool {
-        self.request.failure.is_none() && !self.request.has_effect() && self.changes.all_keys().next().is_none()
+        self.request.failure.is_none() && !self.request.has_effect() && self.changes.all().next().is_none()
     }
 
     /// What the flushes must learn if the draft is kept.
@@ -666,10 +650,10 @@ impl<'a> Draft<'a> {
         seal::seal(self.trees, self.source, self.changes, self.idle, self.now)
     }
 
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         deadline::check()?;
         if let Some(changed) = self.changes.get(key) {
-            return Ok(changed.as_ref().map(|content| content.to_held(wants_value)));
+            return Ok(changed.clone());
         }
         match self.source.read(key, wants_value).inspect_err(|error| self.request.failure = Some(error.clone()))? {
             Some(held) if !held.has_ended(self.now) && !self.flushes.hides(key) => Ok(Some(held)),
@@ -686,7 +670,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Removes a key that has expired, or whose fields have, or that a flush hides.
-    fn remove_ended(&mut self, key: &[u8], held: &Held) {
+    fn remove_ended(&mut self, key: &[u8], held: &Content) {
         let head = self.removed_head(held);
         if held.is_expired(self.now) {
             self.request.expired.push(key.to_vec());
@@ -712,22 +696,25 @@ impl<'a> Draft<'a> {
             && !is_internal(&key)
             && let Some(old) = self.read(&key, false)?
             && let Some(old) = self.head_of(&key, old)?
-            // A collection that only gets another expiry keeps its pages.
-            && (old.kind != held.kind || old.value != held.value || held.is_expired(self.now))
         {
-            self.discard(&old);
+            if self.keeps_pages(&old, &held) {
+                return self.replace_pages(key, &old, &held);
+            }
+            // A collection that only gets another expiry keeps its pages.
+            if old.kind != held.kind || old.text() != held.value || held.is_expired(self.now) {
+                self.discard(&old);
+            }
         }
         self.store(key, Some(held));
         Ok(())
     }
 
     /// The head of a key that was read without its value; `None` for a string in one record.
-    fn head_of(&mut self, key: &[u8], held: Held) -> Result<Option<Held>> {
-        match held.kind {
+    fn head_of(&mut self, key: &[u8], content: Content) -> Result<Option<Content>> {
+        match content.kind {
             Kind::String => Ok(None),
-            // Every read returns the value of such a head.
-            _ if held.is_paged() => Ok(Some(held)),
-            _ => self.stored(key),
+            _ if content.has_value() => Ok(Some(content)),
+            _ => self.content(key),
         }
     }
 
@@ -739,18 +726,18 @@ impl<'a> Draft<'a> {
     fn store_content(&mut self, key: Vec<u8>, content: Option<Content>) {
         self.request.is_changed = true;
         self.request.needs_space |= content.is_some() && !self.may_use_reserve;
-        self.may_have_collections |= content.as_ref().is_some_and(|content| content.kind() != Kind::String);
+        self.may_have_collections |= content.as_ref().is_some_and(|content| content.kind != Kind::String);
         self.stamps.record_write(&key);
         self.changes.set(key, content);
     }
 
-    fn discard(&mut self, old: &Held) {
+    fn discard(&mut self, old: &Content) {
         self.removed_head(old).inspect(|head| self.dispose(head));
     }
 
     /// The head whose pages the draft must free with a value. A damaged head has none; `repair` removes its pages.
-    fn removed_head(&self, old: &Held) -> Option<Head> {
-        (self.adds_trash && old.kind != Kind::String).then(|| Head::parse(&old.value))?
+    fn removed_head(&self, old: &Content) -> Option<Head> {
+        Some(self.adds_trash.then(|| old.to_collection())??.head.clone())
     }
 
     /// The changes that free the pages and the journal of a collection, or put them into the trash.
@@ -763,7 +750,7 @@ impl<'a> Draft<'a> {
 }
 
 impl Source for Draft<'_> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         Draft::read(self, key, wants_value)
     }
 
@@ -792,9 +779,9 @@ impl Source for Draft<'_> {
             return Ok(None);
         }
         let Some(mut count) = self.source.count_keys(database)? else { return Ok(None) };
-        for (key, exists) in self.changes.all_keys().filter(|(key, _)| belongs_to(key, database)) {
+        for Changed { key, content, .. } in self.changes.all().filter(|changed| belongs_to(changed.key, database)) {
             let existed = self.source.read(key, false)?.is_some();
-            count = (count + u64::from(exists)).saturating_sub(existed.into());
+            count = (count + u64::from(content.is_some())).saturating_sub(existed.into());
         }
         Ok(Some(count))
     }

@@ -10,6 +10,7 @@ mod event;
 mod group;
 mod history;
 mod subscriptions;
+mod watches;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +21,7 @@ pub use group::{Boundary, Direction, Group, Subject, Subscribers, SubscriptionCh
 pub(crate) use history::HISTORY_BYTES;
 pub use history::{Entry, Position, Reading};
 pub use subscriptions::Subscriptions;
+pub use watches::{RunningWatch, WatchedKeys, Watches};
 
 use self::history::History;
 use crate::execution::draft::{Change, Held};
@@ -30,6 +32,7 @@ use crate::execution::write_counts::WriteCounts;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
+use crate::interface::text::Key;
 use crate::system::random::random_id;
 use crate::system::sync::Lock as _;
 
@@ -75,8 +78,9 @@ pub struct Feed {
     pub(crate) listings: Listings,
     /// The writes of each database.
     pub writes: WriteCounts,
+    /// The prefixes under which the events of paged strings have their values.
+    pub watches: Arc<Watches>,
     wants_strings: AtomicBool,
-    wants_values: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
     group: OnceLock<Weak<dyn Group>>,
     on_expected_client: OnceLock<Box<dyn Fn() + Send + Sync>>,
@@ -108,19 +112,6 @@ impl Feed {
     pub fn keep_strings(&self) {
         self.wants_strings.store(true, Ordering::SeqCst);
         self.expect_client();
-    }
-
-    /// Whether the events of paged strings need their whole values.
-    #[inline]
-    #[must_use]
-    pub fn wants_values(&self) -> bool {
-        self.wants_values.load(Ordering::Relaxed)
-    }
-
-    /// Like [`keep_strings`](Self::keep_strings), for a watcher, which also needs the values of paged strings.
-    pub fn keep_values(&self) {
-        self.wants_values.store(true, Ordering::SeqCst);
-        self.keep_strings();
     }
 
     /// Reports that a client is about to wait for changes. A follower without such clients gets its changes late.
@@ -256,11 +247,15 @@ impl Feed {
     /// What this server reports to the other members.
     #[must_use]
     pub fn subscriptions(&self) -> Subscriptions {
-        self.listener.get().map(|listener| listener.subscriptions()).unwrap_or_default()
+        let of_clients = self.listener.get().map(|listener| listener.subscriptions()).unwrap_or_default();
+        Subscriptions { watched: self.watches.running().into_iter().map(Key).collect(), ..of_clients }
     }
 
     /// Stores the subscriptions that the other members have reported.
     pub fn set_remote_subscriptions(&self, subscriptions: Vec<Subscriptions>) {
+        for Key(prefix) in subscriptions.iter().flat_map(|reported| &reported.watched) {
+            self.watches.renew(prefix);
+        }
         self.listener.get().inspect(|listener| listener.remote_subscriptions(&subscriptions));
         *self.remote_subscriptions.locked() = Arc::new(subscriptions);
     }

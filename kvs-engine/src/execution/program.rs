@@ -95,11 +95,6 @@ pub trait Program: Send + Sync + 'static {
         false
     }
 
-    /// Whether the program only orders the start of a `watch` after all writes that have begun.
-    fn begins_watch(&self) -> bool {
-        false
-    }
-
     /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
     ///
     /// # Errors

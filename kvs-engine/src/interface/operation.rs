@@ -140,6 +140,9 @@ pub enum Action {
     /// Reads when the key expires; the result is [`Outcome::ExpiresAt`], or
     /// [`Error::KeyNotFound`](crate::Error::KeyNotFound).
     ReadExpiry,
+    /// Changes nothing. The result is the length of a string as [`Outcome::Number`], or that of a get if the key is
+    /// missing.
+    ReadLength,
 }
 
 /// When a key expires. Times are milliseconds since 1970. An expired key does not exist.
@@ -213,6 +216,13 @@ impl Action {
 }
 
 impl Operation {
+    /// Whether the operation only reads a string, or its length.
+    #[inline]
+    #[must_use]
+    pub const fn is_read(&self) -> bool {
+        matches!(self, Self::Get { .. } | Self::Update { action: Action::ReadLength, .. })
+    }
+
     /// The size of the operation's keys and values, in bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {

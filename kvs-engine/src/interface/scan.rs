@@ -263,12 +263,17 @@ pub(crate) struct PageBuilder<'a> {
 
 impl<'a> PageBuilder<'a> {
     pub(crate) fn new(scan: &'a Scan) -> Self {
-        Self { scan, entries: Vec::new(), bytes: 0, records: 0 }
+        Self { scan, entries: Vec::with_capacity(scan.max_keys.min(DEFAULT_PAGE_KEYS)), bytes: 0, records: 0 }
     }
 
-    /// Adds entries that must be on the same page, and counts `records` as read. If the page is full, adds nothing and
+    /// How many more keys the page takes.
+    pub(crate) const fn room(&self) -> usize {
+        self.scan.max_keys.saturating_sub(self.entries.len())
+    }
+
+    /// Takes entries that must be on the same page, and counts `records` as read. If the page is full, takes nothing and
     /// returns `false`. An empty page accepts the entries even if they exceed `max_keys` or `max_bytes`.
-    pub(crate) fn push_group(&mut self, records: usize, entries: Vec<(Entry, Kind)>) -> bool {
+    pub(crate) fn push_group(&mut self, records: usize, entries: &mut Vec<(Entry, Kind)>) -> bool {
         let bytes_of = |(entry, _): &(Entry, Kind)| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
         let bytes = entries.iter().map(bytes_of).sum::<usize>();
         let fits = self.entries.len() + entries.len() <= self.scan.max_keys.max(1)
@@ -279,7 +284,7 @@ impl<'a> PageBuilder<'a> {
         }
         self.records += records;
         self.bytes += bytes;
-        self.entries.extend(entries);
+        self.entries.append(entries);
         true
     }
 
@@ -298,7 +303,7 @@ impl<'a> PageBuilder<'a> {
                 break;
             }
             let value = (self.scan.values && kind == Kind::String).then(|| value.as_ref().to_vec());
-            if !self.push_group(1, vec![(Entry { key: key.as_ref().to_vec(), value, expires_at }, kind)]) {
+            if !self.push_group(1, &mut vec![(Entry { key: key.as_ref().to_vec(), value, expires_at }, kind)]) {
                 let next = self.entries.last().map(|(last, _)| Cursor([&[AFTER_KEY], &last.key[..]].concat()));
                 return Ok(self.finish(next));
             }

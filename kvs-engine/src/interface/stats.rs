@@ -70,6 +70,9 @@ pub struct Stats {
     /// Memory of the cached nodes of collections, and that of their journals, in bytes.
     #[serde(skip)]
     pub collection_bytes: Option<(u64, u64)>,
+    /// Memory of the hot keys that stay decoded, in bytes.
+    #[serde(skip)]
+    pub resident_bytes: u64,
     /// When the last complete pass of the scrub ended, in milliseconds since 1970; `None` before the first one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrubbed_at_ms: Option<u64>,

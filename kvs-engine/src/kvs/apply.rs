@@ -9,15 +9,16 @@ use std::collections::hash_map::{Entry, HashMap};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use super::batch::{EncodedBatch, lock_shards};
-use super::index::{KeyHash, PREFETCHED_KEYS};
+use super::index::{KeyHash, MAX_UNRESIDENT_BYTES, PREFETCHED_KEYS};
 use super::mutate::Writer;
 use super::prefetch::hash_and_prefetch;
 use super::read::{Found, Reader};
 use super::record::Write;
 use super::response::PendingResponse;
 use crate::error::Result;
-use crate::execution::draft::Change;
+use crate::execution::draft::{Change, ContentChange};
 use crate::interface::completion::Completion;
+use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
 use crate::interface::stats::{Observer, observe};
 use crate::log::space::Purpose;
@@ -28,6 +29,9 @@ use crate::pages::head::page_map::PageHasher;
 pub struct TimedChanges<'a> {
     /// A change with an expiry at or before `now` removes its key.
     pub changes: &'a [Change],
+    /// On the leader that has run the entry, the last change of each key as it has it in memory, in ascending key order.
+    /// Otherwise empty.
+    pub contents: &'a [ContentChange],
     /// The time of the entry, in milliseconds since 1970.
     pub now: u64,
 }
@@ -57,10 +61,15 @@ pub(super) fn apply(writer: &Writer, observer: &dyn Observer, entries: &[TimedCh
     let mut last_writes = LastWrites::with_capacity(&writer.reader, hashes.len());
     let mut presences = Vec::with_capacity(hashes.len());
     let mut expired_keys = 0;
-    for &TimedChanges { changes, now } in entries {
+    for &TimedChanges { changes, contents, now } in entries {
         for change @ (key, held) in changes {
             let is_expired = held.as_ref().is_some_and(|held| held.is_expired(now));
-            let write = if is_expired { Write::plain(key, None) } else { Write::from(change) };
+            let mut write = if is_expired { Write::plain(key, None) } else { Write::from(change) };
+            // A short string gets no resident, so it needs no search.
+            if write.value.is_some_and(|value| write.kind != Kind::String || value.len() > MAX_UNRESIDENT_BYTES) {
+                let place = contents.binary_search_by_key(&key, |(key, _)| key);
+                write.content = place.ok().and_then(|place| contents[place].1.as_ref());
+            }
             let presence = last_writes.add(write, hashes[presences.len()], now)?;
             expired_keys += u64::from(held.is_none() && presence == Presence::Expired);
             presences.push(presence);
@@ -119,7 +128,7 @@ impl<'a> LastWrites<'a> {
             }
             Entry::Vacant(place) => {
                 let found = self.reader.find(hash, write.key, false)?;
-                let presence = found.held.as_ref().map(|held| Presence::of_stored(held.expires_at, now));
+                let presence = found.content.as_ref().map(|old| Presence::of_stored(old.expires_at, now));
                 place.insert(self.writes.len());
                 self.writes.push(write);
                 self.found.push(found);

@@ -17,14 +17,14 @@ use std::time::Instant;
 
 use super::location::Location;
 use super::prefetch::BATCH_BYTES;
-use super::read::Reader;
+use super::read::{Indexed, Reader};
 use crate::backend::{DiskRead, KeyIterator};
 use crate::error::Error;
 use crate::execution::draft::Draft;
 use crate::interface::limits::Limits;
 use crate::log::segments::segment::Segment;
 use crate::pages::head::entry::Entry;
-use crate::pages::head::{Head, page_key};
+use crate::pages::head::page_key;
 use crate::pages::node_cache::ReadAhead;
 use crate::system::page_cache;
 use crate::system::sync::Arc;
@@ -105,7 +105,7 @@ impl ColdRecords {
                 cold.push(record);
                 return Err(Error::Closed);
             }
-            reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
+            reader.find(reader.index.hash(key), key, wants_value).map(|found| found.content)
         };
         request(&mut Draft::new(&mut read, limits, reader.clock.now()));
         if cold.is_empty() {
@@ -178,14 +178,15 @@ impl DiskRead for RecordsAndPages {
 
 /// The cold pages among those that the head of a paged string names.
 fn cold_pages(reader: &Reader, key: &[u8]) -> Vec<(Arc<Segment>, Location)> {
-    let Some(head) = reader.paged_head(key).and_then(|held| Head::parse(&held.value)) else { return Vec::new() };
+    let Some(paged) = reader.paged_head(key).and_then(|content| content.to_collection()) else { return Vec::new() };
+    let head = &paged.head;
     let pages = head.roots[0].entries().flat_map(Entry::owned_pages);
     pages.filter_map(|page| cold_record(reader, &page_key(head.id, page))).collect()
 }
 
-/// The record of a key, if it is cold.
+/// The record of a key, if it is cold and the key has no resident with a value.
 fn cold_record(reader: &Reader, key: &[u8]) -> Option<(Arc<Segment>, Location)> {
-    let lookup = reader.look_up(reader.index.hash(key));
+    let Indexed::Records(lookup) = reader.look_up_key(reader.index.hash(key), key, true) else { return None };
     let place = lookup.candidates.iter().next()?;
     let segment = lookup.view.segment(place.slot());
     (!page_cache::contains(mapped_line(segment, place)?)).then(|| (Arc::clone(segment), place))

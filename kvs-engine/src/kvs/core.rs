@@ -82,7 +82,9 @@ impl Core {
         ));
         let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
         let headroom = |cache| Headroom::new(cache, Arc::clone(&log), Arc::clone(&usage), options.segment_bytes);
+        let cache_bytes = options.node_cache_bytes.unwrap_or(DEFAULT_BYTES);
         let writer = Arc::new(Writer {
+            nodes: StdArc::new(NodeCache::new(cache_bytes, cold::read_ahead(&reader))),
             headroom: options.cache.clone().map(headroom),
             reader: reader.clone(),
             key_locks: KeyLocks::new(),
@@ -93,9 +95,7 @@ impl Core {
             #[cfg(test)]
             fault: false.into(),
         });
-        let read_ahead = cold::read_ahead(&reader);
         let updater = Updater {
-            nodes: StdArc::new(NodeCache::new(options.node_cache_bytes.unwrap_or(DEFAULT_BYTES), read_ahead)),
             has_journals: options.journals != Some(false),
             writer: Arc::clone(&writer),
             limits: options.limits,
@@ -157,7 +157,7 @@ impl Core {
     /// Refuses an operation that is too large, or that the store does not allow at present.
     pub(super) fn check(&self, operation: &Operation) -> Result<()> {
         self.updater.limits.check_operation(operation)?;
-        if matches!(operation, Operation::Get { .. }) { self.background.check_open() } else { self.check_writable() }
+        if operation.is_read() { self.background.check_open() } else { self.check_writable() }
     }
 
     /// Like [`check`](Self::check), for any request.
@@ -204,7 +204,7 @@ impl Core {
 
     fn get(&self, key: &[u8], completion: Completion) {
         let log = &self.reader.log;
-        match self.reader.get(key) {
+        match self.writer.loader().get(key) {
             Ok(Some((result, sequence))) => respond_when_visible(log, sequence, result, completion),
             Ok(None) => {
                 self.remover.read_and_remove_expired(Operation::Get { key: key.to_vec() }, completion);
@@ -221,7 +221,7 @@ impl Core {
             Operation::Get { key } if !self.writer.feed.flushes.is_running() => key,
             _ => return wait(log, |completion| self.begin(operation, completion)),
         };
-        match self.reader.get(key)? {
+        match self.writer.loader().get(key)? {
             Some((result, sequence)) => wait_until_visible(log, sequence).and(result),
             None => wait(log, |completion| self.remover.read_and_remove_expired(operation, completion)),
         }
@@ -286,7 +286,8 @@ impl Core {
             eviction_blocked_by: self.is_eviction_blocked().then_some("cache.onlyExpiring"),
             append_stall_us: log.commit.stall_us(),
             checkpoints,
-            collection_bytes: Some(self.updater.nodes.node_and_journal_bytes()),
+            collection_bytes: Some(self.writer.nodes.node_and_journal_bytes()),
+            resident_bytes: self.writer.nodes.residents.used_bytes() as u64,
             scrubbed_at_ms: self.scrubber.last_end_ms(),
             ..counters
         }

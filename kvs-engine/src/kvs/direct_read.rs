@@ -35,9 +35,9 @@ fn run_locked(updater: &Updater, hash_of: impl Fn(&[u8]) -> KeyHash, read: &mut 
 
     let reader = &updater.writer.reader;
     let mut source = |key: &[u8], wants_value| {
-        let found = reader.find(hash_of(key), key, wants_value)?;
+        let found = updater.writer.loader().find(hash_of(key), key, wants_value)?;
         // Any error ends the read, and no client sees it.
-        if found.sequence <= reader.log.commit.visible_sequence() { Ok(found.held) } else { Err(Error::Closed) }
+        if found.sequence <= reader.log.commit.visible_sequence() { Ok(found.content) } else { Err(Error::Closed) }
     };
     // The time is read under the locks, so the requests on a key have ascending times.
     let mut draft = Draft::new(&mut source, updater.limits, reader.clock.now());

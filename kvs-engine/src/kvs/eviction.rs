@@ -1,7 +1,7 @@
 //! `Evictor` frees space and memory by removing the keys of the [`Cache`](crate::execution::cache::Cache). It uses the search and
 //! the paced removal of [expiry](super::expiry), and takes the segments in the order of their oldest such key.
 //!
-//! Each turn evicts the cache of at most one segment, and compacts one step. It evicts nothing if compaction alone can
+//! Each turn evicts one [`Portion`] of a segment's cache, and compacts one step. It evicts nothing if compaction alone can
 //! free the missing space cheaply.
 
 use std::collections::{HashMap, HashSet};
@@ -32,6 +32,31 @@ const APPLY_CHECK: Duration = Duration::from_millis(2);
 const BUSY_SHARE: usize = 4;
 /// An active segment without such collections is searched again when it has grown by `1 / SEARCHES` of its size.
 const SEARCHES: u64 = 4;
+
+/// The keys that one turn evicts. Their records lie in one segment, and the pages of their strings take about as much.
+struct Portion {
+    keys: Vec<Vec<u8>>,
+    has_heads: bool,
+    /// The bytes that further pages may take.
+    room_bytes: u64,
+}
+
+impl Portion {
+    const fn new(segment_bytes: u64) -> Self {
+        Self { keys: Vec::new(), has_heads: false, room_bytes: segment_bytes }
+    }
+
+    const fn is_full(&self) -> bool {
+        self.room_bytes == 0
+    }
+
+    /// `paged_length` is the length of a paged string.
+    fn add(&mut self, key: Vec<u8>, kind: Kind, paged_length: Option<usize>) {
+        self.keys.push(key);
+        self.has_heads |= kind != Kind::String;
+        self.room_bytes = self.room_bytes.saturating_sub(paged_length.unwrap_or(0) as u64);
+    }
+}
 
 pub(super) struct Evictor<'a> {
     headroom: &'a Headroom,
@@ -140,7 +165,8 @@ impl<'a> Evictor<'a> {
             // A segment that can't be read must not keep the others from being evicted.
             self.oldest.insert(segment.id, u64::MAX);
             self.with_spared_keys.remove(&segment.id);
-            let (mut keys, mut oldest, mut has_collections) = (Vec::new(), u64::MAX, false);
+            let mut portion = Portion::new(self.headroom.segment_bytes);
+            let (mut oldest, mut oldest_left) = (u64::MAX, u64::MAX);
             let (cache, mut last_offset) = (&self.headroom.cache, 0);
             self.remover.search(
                 segment,
@@ -150,20 +176,23 @@ impl<'a> Evictor<'a> {
                         self.with_spared_keys.insert(segment.id);
                         return Ok(());
                     }
+                    oldest = oldest.min(sequence);
+                    if portion.is_full() {
+                        oldest_left = oldest_left.min(sequence);
+                        return Ok(());
+                    }
                     last_offset = offset;
-                    (oldest, has_collections) =
-                        (oldest.min(sequence), has_collections || part.element.kind != Kind::String);
-                    keys.push(part.key.into_owned());
+                    portion.add(part.key.into_owned(), part.element.kind, part.element.paged_length());
                     Ok(())
                 },
             )?;
             self.oldest.insert(segment.id, oldest);
             // A compaction mixes old and new records, so the search may show that another segment has older keys.
-            if let Some(last) = keys.last()
+            if let Some(last) = portion.keys.last()
                 && segments.get(1).is_none_or(|next| oldest <= self.age_of(next))
             {
-                self.evict_all(&keys, has_collections)?;
-                self.oldest.insert(segment.id, u64::MAX);
+                self.evict_all(&portion)?;
+                self.oldest.insert(segment.id, oldest_left);
                 return self.await_applied(segment, last_offset, last).map(|()| true);
             }
         }
@@ -195,13 +224,13 @@ impl<'a> Evictor<'a> {
             let key = &part.key[..];
             let is_new = part.element.kind != Kind::String && cache.has(key) && seen.insert(key.to_vec());
             if is_new
-                && let Some(held) = reader.find(reader.index.hash(key), key, false)?.held
+                && let Some(held) = reader.find(reader.index.hash(key), key, false)?.content
                 && cache.covers(key, held.client_kind())
             {
                 if cache.unexpiring.spares(key, held.client_kind(), held.expires_at) {
                     self.with_spared_keys.insert(active.id);
                 } else {
-                    keys.push(key.to_vec());
+                    keys.push((key.to_vec(), held.kind, held.string_length()));
                 }
             }
             Ok(())
@@ -210,7 +239,14 @@ impl<'a> Evictor<'a> {
             self.searched_in_vain = place;
             return Ok(false);
         }
-        self.evict_all(&keys[..keys.len().div_ceil(BUSY_SHARE)], true).map(|()| true)
+        keys.truncate(keys.len().div_ceil(BUSY_SHARE));
+        let mut portion = Portion::new(self.headroom.segment_bytes);
+        for (key, kind, length) in keys {
+            if !portion.is_full() {
+                portion.add(key, kind, length);
+            }
+        }
+        self.evict_all(&portion).map(|()| true)
     }
 
     /// A lower bound for the sequences of a segment's keys of the cache.
@@ -218,10 +254,10 @@ impl<'a> Evictor<'a> {
         self.oldest.get(&segment.id).copied().or(segment.sealed.get().map(|sealed| sealed.first)).unwrap_or(u64::MAX)
     }
 
-    fn evict_all(&mut self, keys: &[Vec<u8>], has_collections: bool) -> Result<()> {
+    fn evict_all(&mut self, Portion { keys, has_heads, .. }: &Portion) -> Result<()> {
         self.headroom.set_freeing(true);
         keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(keys.to_vec()))?;
-        self.collections_evicted_at = has_collections.then(Instant::now);
+        self.collections_evicted_at = has_heads.then(Instant::now);
         Ok(())
     }
 

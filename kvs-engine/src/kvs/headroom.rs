@@ -118,7 +118,7 @@ impl Headroom {
     /// The limit of the live data that is exceeded even after `widen`.
     fn excess(&self, widen: impl Fn(u64) -> u64) -> Option<EvictionCause> {
         let exceeds = |used: u64, max: Option<u64>| max.is_some_and(|max| used > widen(max));
-        let memory = exceeds(self.usage.keys(), self.cache.max_keys).then_some(EvictionCause::Memory);
+        let memory = exceeds(self.usage.entries(), self.cache.max_keys).then_some(EvictionCause::Memory);
         let live_bytes = self.usage.live_bytes.load(Ordering::Relaxed);
         memory.or(exceeds(live_bytes, self.cache.max_data_bytes).then_some(EvictionCause::MaxDataBytes))
     }

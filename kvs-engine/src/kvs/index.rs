@@ -15,6 +15,7 @@
 //! entry. So a lookup that misses in another space also tries [`KeyHash::in_first_space`].
 
 mod key_hash;
+mod residents;
 mod shard;
 
 use siphasher::sip::SipHasher13;
@@ -24,6 +25,7 @@ use crate::interface::database::{DATABASES, TRASH, is_internal, split};
 use crate::system::prefetch::{Span, prefetch};
 use crate::system::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
 pub(crate) use key_hash::{KeyHash, SHARDS, shards_of};
+pub(crate) use residents::{MAX_UNRESIDENT_BYTES, Resident};
 pub(crate) use shard::Shard;
 
 /// The space of the pages of collections. Each lower space `n` has the keys of database `n`.

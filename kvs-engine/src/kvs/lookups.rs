@@ -3,45 +3,55 @@
 //! Invariant: the round holds the locks of these keys. So only a compaction can outdate a lookup, and the writer
 //! detects that under the shard's lock.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
-use super::read::{Found, Reader};
+use foldhash::fast::RandomState;
+
+use super::loader::Loader;
+use super::read::Found;
 use crate::error::Result;
-use crate::execution::draft::Held;
+use crate::execution::draft::Content;
 
 /// Only so many keys are remembered, so that a long read needs no memory for them.
 const MAX_KEYS: usize = 1024;
 
 /// The lookups of one round.
 pub(super) struct Lookups<'a> {
-    reader: &'a Reader,
-    /// These lookups hold no values.
-    known: BTreeMap<Vec<u8>, Found>,
+    loader: Loader<'a>,
+    /// These lookups hold no values. A key with a resident needs none.
+    known: HashMap<Vec<u8>, Found, RandomState>,
+    /// The number of keys that the round probably reads.
+    expected_keys: usize,
     /// The round's results may be sent once the log is durable up to this sequence.
     pub(super) sequence: u64,
 }
 
 impl<'a> Lookups<'a> {
-    pub(super) const fn new(reader: &'a Reader) -> Self {
-        Self { reader, known: BTreeMap::new(), sequence: 0 }
+    pub(super) fn new(loader: Loader<'a>, expected_keys: usize) -> Self {
+        Self { loader, known: HashMap::default(), expected_keys, sequence: 0 }
     }
 
     /// See [`Source::read`](crate::Source::read).
-    pub(super) fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    pub(super) fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         if !wants_value && let Some(known) = self.known.get(key) {
-            return Ok(known.held.clone());
+            return Ok(known.content.clone());
         }
-        let mut found = self.reader.find(self.reader.index.hash(key), key, wants_value)?;
+        let mut found = self.loader.find(self.loader.reader.index.hash(key), key, wants_value)?;
         self.sequence = self.sequence.max(found.sequence);
-        let held = found.held.take();
-        if self.known.len() < MAX_KEYS {
-            self.known.insert(key.to_vec(), Found { held: held.as_ref().map(|held| held.copy(false)), ..found });
+
+        let content = found.content.take();
+        if !found.is_resident() && self.known.len() < MAX_KEYS {
+            found.content = content.as_ref().map(Content::without_value);
+            self.known.reserve(std::mem::take(&mut self.expected_keys));
+            self.known.insert(key.to_vec(), found);
         }
-        Ok(held)
+        Ok(content)
     }
 
-    /// Removes the lookup of a key, and returns it. Looks the key up if the round has not read it.
+    /// Removes the lookup of a key, and returns it. Looks the key up if it is not remembered.
     pub(super) fn take(&mut self, key: &[u8]) -> Result<Found> {
-        self.known.remove(key).map_or_else(|| self.reader.find(self.reader.index.hash(key), key, false), Ok)
+        let reader = self.loader.reader;
+        let known = if self.known.is_empty() { None } else { self.known.remove(key) };
+        known.map_or_else(|| reader.find(reader.index.hash(key), key, false), Ok)
     }
 }

@@ -19,6 +19,7 @@ use super::checkpoint::scheduler::CheckpointScheduler;
 use super::headroom::Headroom;
 use super::index::{KeyHash, PAGE_SPACE, SPACES, Shard, space_of};
 use super::key_locks::KeyLocks;
+use super::loader::Loader;
 use super::location::Location;
 use super::read::{Found, Reader};
 use super::record::{self, Write};
@@ -38,6 +39,7 @@ use crate::log::format::{
 };
 use crate::log::space::Purpose;
 use crate::pages::head::{has_groups, has_journal, paged_length};
+use crate::pages::node_cache::NodeCache;
 use crate::system::sync::atomic::Ordering;
 use crate::system::sync::{Arc, MutexGuard, StdArc};
 
@@ -64,6 +66,7 @@ pub(super) enum Path {
 /// error, the caller passes the completion to [`refuse`](Self::refuse).
 pub(super) struct Writer {
     pub(super) reader: Reader,
+    pub(super) nodes: StdArc<NodeCache>,
     pub(super) key_locks: KeyLocks,
     pub(super) usage: Arc<Usage>,
     pub(super) checkpoints: Arc<CheckpointScheduler>,
@@ -77,6 +80,11 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    #[inline]
+    pub(super) fn loader(&self) -> Loader<'_> {
+        Loader { reader: &self.reader, nodes: &self.nodes }
+    }
+
     /// Sends the error of a failed write. Does nothing after a success.
     pub(super) fn refuse(&self, written: Result<()>, completion: Option<Completion>) {
         let (Err(error), Some(completion)) = (written, completion) else { return };
@@ -275,7 +283,7 @@ impl Writer {
         }
     }
 
-    /// Replaces a key's old record by its new one in the index, and updates the totals.
+    /// Replaces a key's old record by its new one in the index, and updates its resident and the totals.
     fn update_index(&self, shard: &mut Shard, found: &Found, write: &Write<'_>, placed: &Placed) {
         #[cfg(test)]
         assert!(!self.fault.swap(false, Ordering::Relaxed), "a panic injected by a test");
@@ -291,6 +299,7 @@ impl Writer {
             segment.live_bytes.fetch_sub(old.charge_bytes(), Ordering::Relaxed);
         }
         self.usage.replace_live(old, new.map(|new| (&*placed.segment, new)));
+        shard.residents.write(hash.bits, write.key, write.content, placed.sequence, &self.nodes.residents);
 
         match (old, new) {
             (Some(old), Some(new)) => {

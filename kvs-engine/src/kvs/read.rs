@@ -1,5 +1,6 @@
 //! `Reader` looks up keys and reads their records. It reads a queued record from the write buffer, and a written record
-//! from its segment file. Every read verifies the record's checksum.
+//! from its segment file. Every read of a record verifies its checksum. A hot key has a
+//! [resident](super::index::Resident) instead.
 //!
 //! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
@@ -10,18 +11,17 @@ use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
 use super::record::{self, Elements, Part, RecordError, Text};
 use super::response::StoreLog;
-use crate::error::{Error, Result};
-use crate::execution::draft::Held;
+use crate::error::Result;
+use crate::execution::draft::{Content, Held};
 use crate::interface::kind::Kind;
-use crate::interface::operation::Outcome;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
 use crate::pages::head::paged_string::MAX_ROOT_BYTES;
 use crate::storage::{StorageFile, read_exact_at};
 use crate::system::clock::Clock;
 use crate::system::prefetch::prefetch;
-use crate::system::sync::Arc;
 use crate::system::sync::atomic::Ordering;
+use crate::system::sync::{Arc, MutexGuard};
 
 /// How many bytes the first read of a batch's line requests. The index does not store the line's length. This size
 /// nearly always covers the whole line, and is small enough for a fast allocation.
@@ -65,8 +65,16 @@ pub(super) struct Lookup {
     pub(super) candidates: Candidates,
     /// The sequence of the last removal in the shard.
     pub(super) removed_at: u64,
+    /// The number of writes that the shard has had.
+    pub(super) writes: u64,
     /// Keeps the segments of the candidates open.
     pub(super) view: View,
+}
+
+/// What the index has for a key.
+pub(super) enum Indexed {
+    Resident(Found),
+    Records(Lookup),
 }
 
 /// The result of looking up a key and reading its record.
@@ -77,7 +85,9 @@ pub(super) struct Found {
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
     /// The record's type, expiry time and, if requested, its value. This field is set even if the record has expired.
-    pub(super) held: Option<Held>,
+    pub(super) content: Option<Content>,
+    /// See [`Lookup::writes`]; `None` if the content is that of a resident.
+    pub(super) writes: Option<u64>,
     /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
     /// this is the sequence of its record. For a missing key, this is the sequence of the last removal in the key's
     /// shard. That removal may have removed this key, and a crash could still undo the removal.
@@ -85,15 +95,19 @@ pub(super) struct Found {
 }
 
 impl Found {
+    pub(super) const fn is_resident(&self) -> bool {
+        self.writes.is_none()
+    }
+
     /// Whether the key's record is the head of a collection or of a paged string, even an expired one.
     pub(super) fn is_head(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| held.kind != Kind::String)
+        self.content.as_ref().is_some_and(|content| content.kind != Kind::String)
     }
 
     /// Whether the key has a record that has expired, or whose fields all have.
     pub(super) fn is_expired(&self, clock: &Clock) -> bool {
         // Read the clock only for keys that expire.
-        self.held.as_ref().and_then(Held::ends_at).is_some_and(|at| at <= clock.now())
+        self.content.as_ref().and_then(Content::ends_at).is_some_and(|at| at <= clock.now())
     }
 }
 
@@ -108,14 +122,47 @@ pub(super) struct Reader {
 impl Reader {
     /// Searches the index for a hash. Reads no record.
     pub(super) fn look_up(&self, hash: KeyHash) -> Lookup {
+        self.look_up_in(&self.lock(hash), hash)
+    }
+
+    /// Like [`look_up`](Self::look_up), unless the key has a resident with what the caller wants.
+    #[inline]
+    pub(super) fn look_up_key(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Indexed {
+        let mut shard = self.lock(hash);
+        if let Some(resident) = shard.residents.get(hash.bits, key, wants_value) {
+            let (content, sequence) = (Some(resident.content.clone()), resident.sequence);
+            let candidates = Candidates::of(&shard, hash);
+            // Only the records tell which of several candidates belongs to the key.
+            if let Some(place) = candidates.first.filter(|_| candidates.more.is_empty()) {
+                return Indexed::Resident(Found {
+                    hash,
+                    candidates,
+                    place: Some(place),
+                    content,
+                    writes: None,
+                    sequence,
+                });
+            }
+        }
+        Indexed::Records(self.look_up_in(&shard, hash))
+    }
+
+    #[inline]
+    fn lock(&self, hash: KeyHash) -> MutexGuard<'_, Shard> {
         let shard = self.index.lock(hash);
         // A shard stores hashes and locations in two arrays. Prefetching both arrays costs one memory latency instead
         // of two.
         prefetch(&shard.slots_near(hash));
+        shard
+    }
+
+    #[inline]
+    fn look_up_in(&self, shard: &Shard, hash: KeyHash) -> Lookup {
         // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
         // index stops referring to it, so the view has the segment of every candidate.
         let view = self.log.segments.view();
-        Lookup { candidates: Candidates::of(&shard, hash), removed_at: shard.removed_at, view }
+        let (removed_at, writes) = (shard.removed_at, shard.residents.writes());
+        Lookup { candidates: Candidates::of(shard, hash), removed_at, writes, view }
     }
 
     /// An upper bound for the size of a key's value, in bytes: a record is at least as long as its value.
@@ -133,8 +180,8 @@ impl Reader {
     }
 
     /// The head of a paged string; `None` for other keys, and for a record that can't be read.
-    pub(super) fn paged_head(&self, key: &[u8]) -> Option<Held> {
-        self.find(self.index.hash(key), key, false).ok()?.held.filter(Held::is_paged)
+    pub(super) fn paged_head(&self, key: &[u8]) -> Option<Content> {
+        self.find(self.index.hash(key), key, false).ok()?.content.filter(Content::is_paged)
     }
 
     /// Reads the candidate records of a key one after another. The caller must not hold the shard's lock, because this
@@ -163,65 +210,60 @@ impl Reader {
         Ok(None)
     }
 
-    /// Looks up a key, and copies its value if `wants_value` is set. If the key has a stray entry (see `index.rs`), the
-    /// result has the hash of that entry.
+    /// Looks up a key, with its value if `wants_value` is set. If the key has a stray entry (see `index.rs`), the result
+    /// has the hash of that entry.
     ///
     /// # Errors
     /// As [`search`](Self::search).
+    #[inline]
     pub(super) fn find(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
         match hash.stray() {
             None => self.find_at(hash, key, wants_value),
-            Some(stray) => self.find_at_either(hash, stray, key, wants_value),
+            Some(stray) => find_at_either(hash, stray, &|hash| self.find_at(hash, key, wants_value)),
         }
     }
 
-    #[inline(never)]
-    fn find_at_either(&self, hash: KeyHash, stray: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
-        let found = self.find_at(hash, key, wants_value)?;
-        if found.place.is_some() {
-            return Ok(found);
-        }
-        let stray = self.find_at(stray, key, wants_value)?;
-        Ok(if stray.place.is_some() { stray } else { Found { sequence: found.sequence.max(stray.sequence), ..found } })
+    /// Like [`find`](Self::find), but always reads the record. A resident would hide its damage.
+    pub(super) fn read_record(&self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        let hash = self.index.hash(key);
+        let read_at = |hash| self.read_candidates(self.look_up(hash), hash, key, wants_value);
+        let found = hash.stray().map_or_else(|| read_at(hash), |stray| find_at_either(hash, stray, &read_at))?;
+        Ok(found.content.map(Content::into_held))
     }
 
     fn find_at(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
-        let Lookup { candidates, removed_at, view } = self.look_up(hash);
+        match self.look_up_key(hash, key, wants_value) {
+            Indexed::Resident(found) => Ok(found),
+            Indexed::Records(lookup) => self.read_candidates(lookup, hash, key, wants_value),
+        }
+    }
+
+    #[inline]
+    fn read_candidates(&self, lookup: Lookup, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
+        let Lookup { candidates, removed_at, writes, view } = lookup;
         let mut buffer = SPARE.take();
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
             let needs_value = wants_value || element.field_times().is_some() || element.is_paged();
             let value = element.value.filter(|_| needs_value).map(Text::to_bytes).transpose()?;
             let held = Held::of_kind(element.kind, value.map(Cow::into_owned).unwrap_or_default(), element.expires_at);
-            Ok(Some((line.sequence, held)))
+            Ok(Some((line.sequence, held.into())))
         })?;
         if buffer.capacity() <= MAX_SPARE_BYTES {
             SPARE.set(buffer);
         }
-        let (place, sequence, held) =
-            found.map_or((None, removed_at, None), |(place, (sequence, held))| (Some(place), sequence, Some(held)));
-        Ok(Found { hash, candidates, place, held, sequence })
-    }
-
-    /// Returns the result of a get and a sequence. The caller may send the result to the client once the log is durable
-    /// up to that sequence. Returns `None` if the get needs a draft, which removes an expired key or joins a paged string.
-    #[inline]
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Result<Outcome>, u64)>> {
-        let found = self.find(self.index.hash(key), key, true)?;
-        if found.is_expired(&self.clock) || found.held.as_ref().is_some_and(Held::is_paged) {
-            return Ok(None);
-        }
-        if found.is_head() {
-            return Ok(Some((Err(Error::WrongType), found.sequence)));
-        }
-        Ok(Some((Ok(Outcome::Value(found.held.map(|held| held.value))), found.sequence)))
+        let (place, sequence, content) = match found {
+            Some((place, (sequence, content))) => (Some(place), sequence, Some(content)),
+            None => (None, removed_at, None),
+        };
+        Ok(Found { hash, candidates, place, content, writes: Some(writes), sequence })
     }
 
     /// The value and expiry of a key, unless it has expired.
     pub(super) fn unexpired(&self, key: &[u8]) -> Result<Option<Held>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.clock);
-        Ok(found.held.filter(|_| !is_expired))
+        Ok(found.content.filter(|_| !is_expired).map(Content::into_held))
     }
 
     /// Reads the line at a location, verifies the line and passes it to `parse`. The line is read into `buffer`, unless
@@ -259,6 +301,17 @@ impl Reader {
         }
         parsed(buffer)
     }
+}
+
+/// Looks up a key at its hash, and then at that of its stray entry.
+#[inline(never)]
+fn find_at_either(hash: KeyHash, stray: KeyHash, find_at: &dyn Fn(KeyHash) -> Result<Found>) -> Result<Found> {
+    let found = find_at(hash)?;
+    if found.place.is_some() {
+        return Ok(found);
+    }
+    let stray = find_at(stray)?;
+    Ok(if stray.place.is_some() { stray } else { Found { sequence: found.sequence.max(stray.sequence), ..found } })
 }
 
 /// Checks for a hash collision when the index has returned a record that does not contain `key`. The index entry is

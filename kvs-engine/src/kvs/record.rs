@@ -18,7 +18,7 @@ use std::collections::HashSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::execution::draft::Change;
+use crate::execution::draft::{Change, Content, ContentChange};
 use crate::interface::kind::Kind;
 use crate::interface::limits::MAX_BATCH_OPERATIONS;
 use crate::interface::operation::Mutation;
@@ -48,12 +48,20 @@ pub(crate) struct Write<'a> {
     /// When the key expires, in milliseconds since 1970.
     pub(crate) expires_at: Option<u64>,
     pub(crate) kind: Kind,
+    /// The same value in memory, for the resident of the key.
+    pub(crate) content: Option<&'a Content>,
 }
 
 impl<'a> Write<'a> {
+    /// The write of a content, whose [text](Content::text) is `value`.
+    pub(crate) fn of_content((key, content): &'a ContentChange, value: Option<&'a [u8]>) -> Self {
+        let Some(content) = content else { return Self::plain(key, None) };
+        Self { key, value, expires_at: content.expires_at, kind: content.kind, content: Some(content) }
+    }
+
     /// The set of a string that never expires, or a removal.
     pub(crate) fn plain(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
-        Self { key, value, expires_at: None, kind: Kind::String }
+        Self { key, value, expires_at: None, kind: Kind::String, content: None }
     }
 
     /// The buffer space that nearly always suffices for the record, in bytes. Base64 needs four bytes for three.
@@ -82,7 +90,7 @@ impl<'a> From<&'a Mutation> for Write<'a> {
 impl<'a> From<&'a Change> for Write<'a> {
     fn from((key, held): &'a Change) -> Self {
         let Some(held) = held else { return Self::plain(key, None) };
-        Self { key, value: Some(&held.value), expires_at: held.expires_at, kind: held.kind }
+        Self { key, value: Some(&held.value), expires_at: held.expires_at, kind: held.kind, content: None }
     }
 }
 
@@ -102,7 +110,7 @@ pub(crate) fn encode_into(write: Write<'_>, payload: &mut Vec<u8>) {
 
 /// Like [`encode`], but appends to a buffer.
 pub(crate) fn append(write: Write<'_>, payload: &mut Vec<u8>) {
-    let Write { key, value, expires_at, kind } = write;
+    let Write { key, value, expires_at, kind, .. } = write;
     match value {
         Some(value) => {
             payload.extend_from_slice(br#"{"set":{"#);

@@ -151,8 +151,7 @@ impl Remains<'_> {
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<Held>> {
-        let reader = &self.core.reader;
-        reader.find(reader.index.hash(key), key, true).map(|found| found.held)
+        self.core.reader.read_record(key, true)
     }
 
     /// Runs some programs together, and waits until the store has their changes.

@@ -82,14 +82,14 @@ pub(super) fn read_page(
     let (skipped_shards, mut bits) = begin_of(&reader.index, scan, spaces.len() * SHARDS)?;
     let shards = reader.index.spaces().filter(|space| spaces.contains(space)).flat_map(shards_of);
     let mut shards = shards.filter(|shard| *shard >= first_shard + skipped_shards).peekable();
-    let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
+    let (mut page, mut buffer, mut entries) = (PageBuilder::new(scan), Vec::new(), Vec::new());
     // The highest sequence among the page's records and the removals in the scanned shards.
     let mut sequence = 0;
     let (mut records, mut cold_records) = (0, 0);
     let next = 'page: loop {
         let Some(&shard) = shards.peek() else { break None };
         let locked = reader.index.lock_shard(shard);
-        let (slice, next_bits) = locked.slice(bits, scan.max_keys.clamp(MIN_SLICE_ENTRIES, SLICE_ENTRIES));
+        let (slice, next_bits) = locked.slice(bits, page.room().clamp(MIN_SLICE_ENTRIES, SLICE_ENTRIES));
         // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
         // index stops referring to it, so the view has the segment of every entry in the slice.
         let view = reader.log.segments.view();
@@ -100,7 +100,6 @@ pub(super) fn read_page(
             if cold_records >= MAX_COLD_RECORDS {
                 break 'page Some(hash);
             }
-            let mut entries = Vec::new();
             for (_, place) in group {
                 if cold_records > 0 || records % COLD_SAMPLE == 0 {
                     cold_records += usize::from(request_if_cold(view.segment(place.slot()), *place));
@@ -119,7 +118,7 @@ pub(super) fn read_page(
                     None => entries.push((entry, kind)),
                 }
             }
-            if !page.push_group(count_of(group), entries) {
+            if !page.push_group(count_of(group), &mut entries) {
                 break 'page Some(hash);
             }
         }
@@ -171,9 +170,9 @@ fn as_string(writer: &Writer, head: Scanned, scan: &Scan, sequence: &mut u64) ->
     if !scan.values {
         return Ok(Some(Scanned { kind: Kind::String, ..head }));
     }
-    let found = find_joined(writer, &head.entry.key)?;
-    *sequence = found.sequence.max(*sequence);
-    let Some(held) = found.held else { return Ok(None) };
+    let (held, written) = find_joined(writer, &head.entry.key)?;
+    *sequence = written.max(*sequence);
+    let Some(held) = held else { return Ok(None) };
 
     let ends_at = held.ends_at();
     let value = (held.kind == Kind::String).then_some(held.value);

@@ -51,7 +51,7 @@ impl KvStore {
         let own = GROUP_KEYS.into_iter().chain([SHARD_KEY]);
         for key in own.chain(named.into_iter().flatten().map(Vec::as_slice)) {
             let found = reader.find(reader.index.hash(key), key, false)?;
-            if found.held.is_some_and(|held| is_of_group(key) || keeps(key, held.ends_at())) {
+            if found.content.is_some_and(|content| is_of_group(key) || keeps(key, content.ends_at())) {
                 kept.extend(found.place);
             }
         }

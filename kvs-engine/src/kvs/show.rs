@@ -7,28 +7,29 @@
 //! * a later key never sees an older state of the store than an earlier key.
 
 use super::index::{KeyHash, PREFETCHED_KEYS};
+use super::loader::Sighting;
+use super::mutate::Writer;
 use super::paged::try_join;
 use super::prefetch::hash_and_prefetch;
-use super::read::{Lookup, Reader};
+use super::read::{Candidates, Found, Indexed, Lookup, Reader};
 use super::record;
-use super::update::Updater;
-use crate::execution::draft::Held;
+use crate::execution::draft::{Content, Held};
 use crate::interface::database::split;
 use crate::interface::kind::Kind;
 
 /// Implements [`Backend::show_values`](crate::Backend::show_values).
 /// The caller passes only keys within the key size limit. A record is durable up to `visible_sequence`.
 pub(super) fn show(
-    updater: &Updater,
+    writer: &Writer,
     keys: &[&[u8]],
     visible_sequence: u64,
     show: &mut dyn FnMut(Option<&[u8]>) -> bool,
 ) {
-    let reader = &updater.writer.reader;
+    let reader = &writer.reader;
     let mut buffers = (Vec::new(), Vec::new());
     for keys in keys.chunks(PREFETCHED_KEYS) {
         for (key, hash) in keys.iter().zip(hash_and_prefetch(reader, keys)) {
-            if !show_one(updater, key, hash, visible_sequence, &mut buffers, show) {
+            if !show_one(writer, key, hash, visible_sequence, &mut buffers, show) {
                 return;
             }
         }
@@ -37,31 +38,42 @@ pub(super) fn show(
 
 /// Passes the value of a key to `show`; returns whether to continue with the next one.
 fn show_one(
-    updater: &Updater,
+    writer: &Writer,
     key: &[u8],
     hash: KeyHash,
     visible_sequence: u64,
     (buffer, decoded): &mut (Vec<u8>, Vec<u8>),
     show: &mut dyn FnMut(Option<&[u8]>) -> bool,
 ) -> bool {
-    let reader = &updater.writer.reader;
-    let Lookup { candidates, removed_at, view } = &reader.look_up(hash);
-    let show_paged = |head: Held, show: &mut dyn FnMut(Option<&[u8]>) -> bool| {
-        let Some(string) = try_join(reader, &updater.nodes, key, &head) else { return false };
-        let is_newest = candidates.are_unchanged_in(&reader.index.lock(hash), hash);
-        is_newest && show(Some(&string.value))
+    let reader = &writer.reader;
+    let may_show = |sequence: u64, expires_at: Option<u64>| {
+        let is_expired = expires_at.is_some_and(|at| at <= reader.clock.now());
+        sequence <= visible_sequence && !is_expired
+    };
+    let Lookup { candidates, removed_at, writes, view } = &match reader.look_up_key(hash, key, true) {
+        Indexed::Records(lookup) => lookup,
+        Indexed::Resident(Found { content: Some(content), candidates, sequence, .. }) => {
+            return may_show(sequence, content.expires_at)
+                && show_content(writer, key, hash, &candidates, &content, show);
+        }
+        Indexed::Resident(_) => unreachable!("a resident has a content"),
     };
 
     let shown = reader.search(key, candidates, view, buffer, |line| {
         let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
         let value = element.value.map(|value| value.decode(decoded)).transpose()?;
-        let is_expired = element.expires_at.is_some_and(|at| at <= reader.clock.now());
-        let may_show = line.sequence <= visible_sequence && !is_expired;
-        Ok(Some(match value {
-            _ if !may_show => false,
-            _ if element.kind == Kind::String => show(value),
-            Some(head) if element.is_paged() => show_paged(Held::of_kind(element.kind, head.to_vec(), None), show),
-            _ => false,
+        let (kind, sequence) = (element.kind, line.sequence);
+        if !may_show(sequence, element.expires_at) || kind != Kind::String && !element.is_paged() {
+            return Ok(Some(false));
+        }
+        let Some(value) = value else { return Ok(Some(show(None))) };
+
+        let content = || Content::from(Held::of_kind(kind, value.to_vec(), element.expires_at));
+        let sighting = Sighting { key, hash, writes: *writes, sequence, kind, value_bytes: value.len() };
+        let resident = writer.loader().offer(&sighting, content);
+        Ok(Some(match kind {
+            Kind::String => show(Some(value)),
+            _ => show_content(writer, key, hash, candidates, &resident.unwrap_or_else(content), show),
         }))
     });
     match shown {
@@ -73,8 +85,25 @@ fn show_one(
     }
 }
 
+/// Shows a string in either form. `candidates` are those of the lookup that has found it.
+fn show_content(
+    writer: &Writer,
+    key: &[u8],
+    hash: KeyHash,
+    candidates: &Candidates,
+    content: &Content,
+    show: &mut dyn FnMut(Option<&[u8]>) -> bool,
+) -> bool {
+    if !content.is_paged() {
+        return content.kind == Kind::String && show(Some(&content.text()));
+    }
+    let Some(string) = try_join(writer, key, content) else { return false };
+    let is_newest = candidates.are_unchanged_in(&writer.reader.index.lock(hash), hash);
+    is_newest && show(Some(&string.value))
+}
+
 /// Whether a key is durably missing. Outside database 0, this needs a second lookup, for the key's stray entry.
 fn is_missing(reader: &Reader, key: &[u8], visible_sequence: u64) -> bool {
     let found = reader.find(reader.index.hash(key), key, false);
-    found.is_ok_and(|found| found.held.is_none() && found.sequence <= visible_sequence)
+    found.is_ok_and(|found| found.content.is_none() && found.sequence <= visible_sequence)
 }

@@ -25,8 +25,8 @@ use super::{direct_read, open, prefetch, sample, scan, sets, show};
 use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
-use crate::execution::draft::{Draft, Effects, Held, KeyPage, Writing};
-use crate::execution::feed::{Event, Feed};
+use crate::execution::draft::{Content, Draft, Effects, Held, KeyPage, Writing};
+use crate::execution::feed::{Event, Feed, WatchedKeys};
 use crate::execution::listings::Listing;
 use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
 use crate::execution::round::Work;
@@ -275,14 +275,14 @@ impl KvStore {
     fn show_up_to(&self, sequence: u64, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let core = self.core();
         if core.background.check_open().is_ok() && !core.writer.feed.flushes.is_running() {
-            show::show(&core.updater, core.updater.limits.keys_within(keys), sequence, show);
+            show::show(&core.writer, core.updater.limits.keys_within(keys), sequence, show);
         }
     }
 
-    /// Replaces the heads of paged strings by their values, in the events of the last entry that was applied. A head
-    /// stays if its string can't be read, or if the history of watchers could not hold the values.
-    pub fn join_strings(&self, events: &mut [Event]) {
-        join_events(&self.core().writer, events);
+    /// Replaces the heads of watched paged strings by their values, in the events of the last entry that was applied. A
+    /// head stays if its string can't be read, or if the history of watchers could not hold the values.
+    pub fn join_strings(&self, watched: &WatchedKeys, events: &mut [Event]) {
+        join_events(&self.core().writer, watched, events);
     }
 
     /// Whether the store has ever had a collection; see [`Source`](crate::Source).
@@ -320,13 +320,21 @@ impl KvStore {
         self.core().remover.search_again();
     }
 
-    /// Reads a key for a [`Draft`], even if it has expired or is not durable yet.
+    /// Reads the record of a key, even if it has expired or is not durable yet.
     ///
     /// # Errors
     /// As [`get`](KvsEngine::get).
     pub fn read(&self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-        let reader = &self.core().reader;
-        reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
+        self.core().reader.read_record(key, wants_value)
+    }
+
+    /// Like [`read`](Self::read), for the [`Draft`] of a client. A hot key stays decoded in memory.
+    ///
+    /// # Errors
+    /// As [`get`](KvsEngine::get).
+    pub fn load(&self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
+        let loader = self.core().writer.loader();
+        loader.find(loader.reader.index.hash(key), key, wants_value).map(|found| found.content)
     }
 
     /// Lets a new draft use this store's cache of collections. It writes patches only if the store's options and its
@@ -402,12 +410,13 @@ impl KvStore {
         super::remains::Remains { core: self.core(), writer, catch_up }.remove()
     }
 
-    /// The second step of [`Backend::erase`]: drops every obsolete record. Returns the number of reclaimed bytes.
+    /// The second step of [`Backend::erase`]: drops every obsolete record, and the decoded copies of hot keys. Returns the number of reclaimed bytes.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
     pub fn rewrite_all(&self) -> Result<u64> {
         self.core().check_writable()?;
+        self.core().writer.loader().drop_residents();
         self.core().compactor.rewrite_all()
     }
 
@@ -659,7 +668,7 @@ impl Backend for KvStore {
     }
 
     fn idle_collections(&self) -> Vec<Vec<u8>> {
-        self.core().updater.nodes.idle(self.core().reader.clock.now())
+        self.core().writer.nodes.idle(self.core().reader.clock.now())
     }
 
     fn erase(&self, _hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {
@@ -714,7 +723,7 @@ impl Backend for KvStore {
             }
             let mut entry = live.to_entry(scan.values)?;
             if scan.values && live.part.element.is_paged() {
-                entry.value = find_joined(&core.writer, &entry.key)?.held.map(|held| held.value);
+                entry.value = find_joined(&core.writer, &entry.key)?.0.map(|held| held.value);
             }
             Ok(visit(entry, live.part.element.client_kind()))
         })

@@ -5,10 +5,11 @@
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
 
-use std::borrow::Borrow;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
+
+use smallvec::SmallVec;
 
 use super::batch::{EncodedBatch, lock_shards, purpose_of};
 use super::index::KeyHash;
@@ -20,10 +21,10 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
-use crate::execution::draft::{Change, Counting, Draft, KnownSource, Listed, Paged, Writing};
+use crate::execution::draft::{Change, Content, Counting, Draft, KnownSource, Listed, Paged, Writing};
 use crate::execution::expired_fields::reports_expiry;
 use crate::execution::feed::Event;
-use crate::execution::round::{Admission, Ran, Round, Work};
+use crate::execution::round::{Admission, Ran, Round, Watchers, Work};
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
 use crate::interface::database::belongs_to;
@@ -31,7 +32,6 @@ use crate::interface::limits::Limits;
 use crate::interface::operation::Outcome;
 use crate::interface::stats::{Observer, observe};
 use crate::log::commit::run_callback;
-use crate::pages::node_cache::NodeCache;
 use crate::system::sync::{Arc, StdArc};
 
 /// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
@@ -48,7 +48,6 @@ pub(super) struct Updater {
     pub(super) writer: Arc<Writer>,
     pub(super) limits: Limits,
     pub(super) observer: StdArc<dyn Observer>,
-    pub(super) nodes: StdArc<NodeCache>,
     /// See [`Options::journals`](crate::Options::journals).
     pub(super) has_journals: bool,
     /// Whether the store was opened read-only. A read-only store treats expired keys as missing, but does not remove
@@ -72,13 +71,13 @@ impl Updater {
     /// See [`KvStore::apply_entries`](crate::KvStore::apply_entries).
     pub(super) fn apply(&self, entries: Vec<Steps>) -> Result<Vec<Applied>> {
         let _locks = self.lock(entries.iter().flat_map(|Steps(steps, ..)| steps).flat_map(Step::keys));
-        let (mut lookups, mut applied) = (Lookups::new(&self.writer.reader), Vec::<Applied>::new());
+        let (mut lookups, mut applied) = (Lookups::new(self.writer.loader(), 0), Vec::<Applied>::new());
         // Each entry has its own draft, so that its results don't depend on which entries a member applies together.
         for Steps(steps, now, limits) in entries {
             let mut read = |key: &[u8], wants_value| {
                 let mut earlier = applied.iter().rev().map(|(_, effects)| &effects.changes);
                 match earlier.find_map(|changes| changes.get(changes.binary_search_by(|it| it.0[..].cmp(key)).ok()?)) {
-                    Some((_, held)) => Ok(held.as_ref().map(|held| held.copy(wants_value))),
+                    Some((_, held)) => Ok(held.as_ref().map(|held| held.copy(wants_value).into())),
                     None => lookups.read(key, wants_value),
                 }
             };
@@ -94,14 +93,18 @@ impl Updater {
         changes.dedup_by(|older, newer| older.0 == newer.0);
         let (is_changed, expired) = (effects().any(|it| it.is_changed), effects().flat_map(|it| &it.expired).count());
         let response = || PendingResponse::new(Completion::call(drop), Ok(Outcome::Done));
-        self.write(&changes, is_changed, true, expired as u64, &mut lookups, response)?;
+        let writes = Vec::from_iter(changes.into_iter().map(Write::from));
+        self.write(&writes, is_changed, true, expired as u64, &mut lookups, response)?;
         Ok(applied)
     }
 
     /// See [`KvStore::share_cache`](crate::KvStore::share_cache).
     pub(super) fn share_cache(&self, draft: &mut Draft<'_>, writing: Writing) {
         let may_patch = self.has_journals && !self.writer.reader.log.space.is_read_only();
-        draft.share(&self.nodes, if writing == Writing::Patches && !may_patch { Writing::Images } else { writing });
+        draft.share(
+            &self.writer.nodes,
+            if writing == Writing::Patches && !may_patch { Writing::Images } else { writing },
+        );
     }
 
     /// See [`KvStore::count_after`](crate::KvStore::count_after).
@@ -112,7 +115,7 @@ impl Updater {
 
         let mut count = self.writer.usage.keys_in(database.into());
         for (key, exists) in changes {
-            let existed = reader.find(reader.index.hash(key), key, false)?.held.is_some();
+            let existed = reader.find(reader.index.hash(key), key, false)?.content.is_some();
             count = (count + u64::from(exists)).saturating_sub(existed.into());
         }
         Ok(count)
@@ -128,7 +131,10 @@ impl Updater {
         let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
 
         // 2. Run the requests in order, on one draft.
-        let (mut lookups, began, mut uses_ballast) = (Lookups::new(reader), (count > 1).then(Instant::now), true);
+        let mut lookups = Lookups::new(self.writer.loader(), count);
+        let began = (count > 1).then(Instant::now);
+        let mut uses_ballast = true;
+        let watchers = Watchers { are_of_group: false, keys: &|| feed.watches.keys() };
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
@@ -136,8 +142,7 @@ impl Updater {
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.share_cache(&mut draft, Writing::Patches);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
-                draft.joins_events = feed.wants_values();
-                Round::run(draft, works(), admit, is_late)
+                Round::run(draft, watchers, works(), admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
             drop(locks);
@@ -145,7 +150,7 @@ impl Updater {
         }
 
         // 3. Prepare the replies and events, which the log releases after its fsync.
-        let (count, is_changed, expired) = (ran.len(), ran.iter().any(|ran| ran.has_effect), history.expired_keys());
+        let (count, is_changed, expired) = (ran.len(), ran.iter().any(|ran| ran.has_effect), history.expired_keys);
         ran.iter().zip(&*waiting).for_each(|(ran, (_, completion))| _ = completion.charge(&ran.result));
         let mut unanswered = Some((ran, history));
         // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
@@ -161,7 +166,10 @@ impl Updater {
         };
 
         // 4. Append the last change of each key. Without a change, the replies wait only for what they have read.
-        match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
+        let texts: SmallVec<[_; 2]> = changes.iter().map(|(_, content)| content.as_ref().map(Content::text)).collect();
+        let writes: SmallVec<[_; 2]> =
+            changes.iter().zip(&texts).map(|(change, text)| Write::of_content(change, text.as_deref())).collect();
+        match self.write(&writes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
             Ok(true) => {
                 feed.writes.count(written);
                 cache_update.commit();
@@ -242,17 +250,17 @@ impl Updater {
     /// `response`. Unless `is_changed` is set, the changes only remove expired keys and fields.
     fn write(
         &self,
-        changes: &[impl Borrow<Change>],
+        writes: &[Write<'_>],
         is_changed: bool,
         uses_ballast: bool,
         expired_keys: u64,
         lookups: &mut Lookups<'_>,
         response: impl FnOnce() -> PendingResponse,
     ) -> Result<bool> {
-        if changes.is_empty() || self.is_read_only {
+        if writes.is_empty() || self.is_read_only {
             return Ok(false);
         }
-        match self.append(changes, uses_ballast, lookups, response) {
+        match self.append(writes, uses_ballast, lookups, response) {
             // The log has no room for the removals. The request still succeeds, and treats the keys as missing.
             Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => return Ok(false),
             appended => appended?,
@@ -265,29 +273,27 @@ impl Updater {
 
     fn append(
         &self,
-        changes: &[impl Borrow<Change>],
+        writes: &[Write<'_>],
         uses_ballast: bool,
         lookups: &mut Lookups<'_>,
         response: impl FnOnce() -> PendingResponse,
     ) -> Result<()> {
         let reader = &self.writer.reader;
-        let writes = || changes.iter().map(|change| Write::from(change.borrow()));
-        writes().try_for_each(|write| self.writer.raise_version_for(write))?;
-        let purpose = purpose_of(writes(), uses_ballast);
+        writes.iter().try_for_each(|write| self.writer.raise_version_for(*write))?;
+        let purpose = purpose_of(writes.iter().copied(), uses_ballast);
         // Most requests change one key, and need none of the lists of a batch.
-        if let [change] = changes {
-            let (write, payload) = (Write::from(change.borrow()), record::encode(change.borrow()));
+        if let [write] = *writes {
+            let payload = record::encode(write);
             let locked = self.writer.lock_shard(write.key, lookups.take(write.key)?)?;
             return self.writer.write_one(locked, write, &payload, purpose, response);
         }
 
-        let writes: Vec<Write<'_>> = writes().collect();
-        let batch = EncodedBatch::of(&writes, purpose);
+        let batch = EncodedBatch::of(writes, purpose);
         let mut found = Vec::with_capacity(writes.len());
-        for write in &writes {
+        for write in writes {
             found.push(lookups.take(write.key)?);
         }
-        let shards = lock_shards(reader, &writes, &mut found)?;
+        let shards = lock_shards(reader, writes, &mut found)?;
         self.writer.write_all(&batch, &found, shards, response)
     }
 }

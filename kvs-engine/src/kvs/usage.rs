@@ -4,7 +4,7 @@
 //! segments, and how much of the reserve of a full volume is used.
 
 use super::compaction_trigger::bytes_per_second;
-use super::index::{Index, PAGE_SPACE};
+use super::index::{Index, PAGE_SPACE, SPACES};
 use super::location::Location;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
@@ -19,9 +19,9 @@ pub(super) struct Usage {
     pub(super) live_bytes: AtomicU64,
     /// The size of the removal records that compactions could not drop, in bytes, as of the compactor's last check.
     pub(super) kept_bytes: AtomicU64,
-    /// The number of keys in each database. Counting them in the index would need all shard locks, and an append can
+    /// The number of entries in each space. Counting them in the index would need all shard locks, and an append can
     /// hold a shard lock for as long as the disk hangs.
-    keys: [AtomicU64; PAGE_SPACE],
+    keys: [AtomicU64; SPACES],
     /// The memory of the index's tables, in bytes.
     pub(super) index_bytes: AtomicU64,
     /// Writers wake the compactor when `unused_bytes()` reaches this value. The compactor raises the value when no
@@ -52,21 +52,24 @@ impl Usage {
         (0..PAGE_SPACE).map(|space| self.keys_in(space)).sum()
     }
 
-    /// The number of keys in a space of the index; zero unless it is a database. It includes every acknowledged write,
+    /// The number of entries of the index: keys, pages and trash.
+    pub(super) fn entries(&self) -> u64 {
+        (0..SPACES).map(|space| self.keys_in(space)).sum()
+    }
+
+    /// The number of keys in a space of the index. It includes every acknowledged write,
     /// but also queued ones. So wait for the log's last sequence before a client sees it.
     pub(super) fn keys_in(&self, space: usize) -> u64 {
-        self.keys.get(space).map_or(0, |keys| keys.load(Ordering::Relaxed))
+        self.keys[space].load(Ordering::Relaxed)
     }
 
     /// Changes the number of keys in a space. Call it within the append, under the lock of the log's write buffer:
     /// the write can be acknowledged before the index is updated.
     #[inline]
     pub(super) fn add_keys(&self, space: usize, added: i64) {
-        if added != 0
-            && let Some(keys) = self.keys.get(space)
-        {
+        if added != 0 {
             // The addition wraps around for a negative number.
-            keys.fetch_add(added.cast_unsigned(), Ordering::Relaxed);
+            self.keys[space].fetch_add(added.cast_unsigned(), Ordering::Relaxed);
         }
     }
 

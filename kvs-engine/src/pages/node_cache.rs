@@ -1,4 +1,5 @@
 //! Defines `NodeCache`, which keeps the journals and the parsed nodes of large collections between rounds.
+//! It shares its memory with the residents of the store, which may take half of it.
 //!
 //! Invariants:
 //! * the cache is never dirty. The store has everything, so any node or collection may be dropped at any time;
@@ -6,6 +7,7 @@
 //! * the list of collections is locked before a collection.
 
 mod cached;
+mod resident_budget;
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -14,6 +16,7 @@ use std::sync::{Arc, Mutex};
 
 use self::cached::Totals;
 pub(crate) use self::cached::{Cached, ChangedNodes, Step, Version};
+pub(crate) use self::resident_budget::ResidentBudget;
 use crate::pages::journal::Journal;
 use crate::system::sync::Lock as _;
 
@@ -34,6 +37,7 @@ pub(crate) struct NodeCache {
     collections: Mutex<Collections>,
     totals: Arc<Totals>,
     limit_bytes: usize,
+    pub(crate) residents: ResidentBudget,
     pub(crate) read_ahead: ReadAhead,
 }
 
@@ -46,7 +50,13 @@ struct Collections {
 
 impl NodeCache {
     pub(crate) fn new(limit_bytes: usize, read_ahead: ReadAhead) -> Self {
-        Self { collections: Mutex::default(), totals: Arc::default(), limit_bytes, read_ahead }
+        let residents = ResidentBudget::new(limit_bytes / 2);
+        Self { collections: Mutex::default(), totals: Arc::default(), limit_bytes, residents, read_ahead }
+    }
+
+    /// The memory that the residents leave for nodes and journals.
+    fn own_limit_bytes(&self) -> usize {
+        self.limit_bytes - self.residents.used_bytes()
     }
 
     pub(crate) fn get(&self, id: u128) -> Option<Shared> {
@@ -77,14 +87,14 @@ impl NodeCache {
         drop(forgotten);
     }
 
-    /// The bytes that journals may still take. All of them together get half of the cache.
+    /// The bytes that journals may still take. All of them together get half of what the residents leave.
     pub(crate) fn room_for_journals(&self) -> usize {
-        (self.limit_bytes / 2).saturating_sub(self.totals.journal_bytes.load(Relaxed))
+        (self.own_limit_bytes() / 2).saturating_sub(self.totals.journal_bytes.load(Relaxed))
     }
 
     /// Drops nodes that were not used lately, and then their collections. Returns whether the cache has room.
     pub(crate) fn make_room(&self) -> bool {
-        let has_room = || self.totals.bytes() < self.limit_bytes;
+        let has_room = || self.totals.bytes() < self.own_limit_bytes();
         if has_room() {
             return true;
         }
@@ -94,7 +104,7 @@ impl NodeCache {
             let next = by_id.range((Excluded(*hand), Unbounded)).next().or(by_id.first_key_value());
             let Some((&id, shared)) = next.filter(|_| !has_room()) else { break };
             let mut cached = shared.locked();
-            cached.shed(self.totals.bytes().saturating_sub(self.limit_bytes) + self.limit_bytes / SHED_PARTS);
+            cached.shed(self.totals.bytes().saturating_sub(self.own_limit_bytes()) + self.limit_bytes / SHED_PARTS);
             // A journal is slow to load, and goes by itself when it is idle.
             let may_go = cached.journal().bytes() == 0 || self.room_for_journals() == 0;
             let is_dropped = may_go && !cached.has_nodes() && Arc::strong_count(shared) == 1;

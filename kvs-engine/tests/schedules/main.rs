@@ -14,6 +14,7 @@ mod commit;
 mod compaction;
 mod disk;
 mod framed;
+mod residents;
 mod responses;
 mod rotation;
 

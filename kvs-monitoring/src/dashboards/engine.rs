@@ -160,6 +160,7 @@ const PANELS: &[Panel] = &[
                 "sum by (namespace, pod, kind) (kvs_engine_collection_memory_bytes{S})",
                 "{{kind}}: {{namespace}}/{{pod}}",
             ),
+            ("sum by (namespace, pod) (kvs_engine_hot_key_memory_bytes{S})", "hot keys: {{namespace}}/{{pod}}"),
         ],
         "How much memory do the keys and large collections use?",
     ),

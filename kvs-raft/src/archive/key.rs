@@ -3,13 +3,15 @@
 //!
 //! Invariant: a move between shards and the retirement of a journal are not changes.
 
-use std::collections::BTreeSet;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::collection::List;
+use kvs_engine::database::is_internal;
 use kvs_engine::expired_fields::ENDED_HASH_CHANNEL;
-use kvs_engine::{Draft, Held, Kind, Limits, text};
+use kvs_engine::{Draft, Held, Kind, Limits, OpenString, text};
 use kvs_protocol::channels::UPKEEP;
 
 use super::page::Line;
@@ -23,9 +25,13 @@ const BINARY_KEY: &str = r#""key":{"#;
 /// Changes with their stored keys.
 type KeyChanges = Vec<(Vec<u8>, KeyChange)>;
 
+/// The pages in an entry, by their keys.
+type Pages = BTreeMap<Vec<u8>, Held>;
+
 /// What an entry does to a key.
 pub enum KeyChange {
-    /// Stores it with this number of bytes or elements. Only a string in one record has a value.
+    /// Stores it with this number of bytes or elements. Only a string has a value, and a paged one at most the
+    /// [start](KeyFilter::with_starts) of it.
     Stored(Held, u64),
     /// Removes it for a client.
     Removed,
@@ -42,6 +48,8 @@ pub struct KeyFilter {
     /// The key as an entry has it.
     encoded: String,
     skips_upkeep: bool,
+    /// How much of a paged string is joined, in bytes.
+    start_bytes: usize,
 }
 
 impl KeyFilter {
@@ -49,7 +57,7 @@ impl KeyFilter {
     #[must_use]
     pub fn new(key: Vec<u8>) -> Self {
         let encoded = text::serialize(&key, serde_json::value::Serializer).unwrap_or_default().to_string();
-        Self { key, is_prefix: false, encoded, skips_upkeep: false }
+        Self { key, is_prefix: false, encoded, skips_upkeep: false, start_bytes: 0 }
     }
 
     /// The filter for the stored keys with a prefix.
@@ -59,7 +67,7 @@ impl KeyFilter {
         let mut encoded = serde_json::Value::from(text).to_string();
         // A longer key continues in place of the closing quote.
         encoded.pop();
-        Self { key: prefix, is_prefix: true, encoded, skips_upkeep: false }
+        Self { key: prefix, is_prefix: true, encoded, skips_upkeep: false, start_bytes: 0 }
     }
 
     /// Leaves out the changes that only remove expired fields, or renew a consumer's idle time. A leader of 0.8.0 or older
@@ -67,6 +75,12 @@ impl KeyFilter {
     #[must_use]
     pub fn without_upkeep(self) -> Self {
         Self { skips_upkeep: true, ..self }
+    }
+
+    /// Gives a paged string up to this many of its first bytes, if the entry has their pages. That of a `SET` has them.
+    #[must_use]
+    pub fn with_starts(self, start_bytes: usize) -> Self {
+        Self { start_bytes, ..self }
     }
 
     /// Returns the time of an entry, or 0 if it has none, and its changes of the key.
@@ -108,6 +122,8 @@ impl KeyFilter {
         let upkeep = batch.messages.iter().filter(|it| self.skips_upkeep && it.channel == UPKEEP);
         let skipped = BTreeSet::from_iter(upkeep.map(|it| &it.payload[..]));
 
+        let pages = LazyCell::new(|| internal_changes(batch.operations.iter().map(|text| text.get())));
+
         for (index, text) in batch.operations.iter().enumerate().filter(|(_, it)| self.may_match(it.get())) {
             let element: Element = serde_json::from_str(text.get()).ok()?;
             let change = Some(element).filter(|element| !element.is_silent()).and_then(Element::into_change);
@@ -123,7 +139,8 @@ impl KeyFilter {
                 None if is_reported(ENDED_HASH_CHANNEL, &key) => KeyChange::Expired,
                 None => KeyChange::Removed,
                 Some(head) if head.is_paged() => {
-                    KeyChange::Stored(Held::new(Vec::new(), head.expires_at), head.string_length()? as u64)
+                    let start = self.start_of(&key, &head, &pages).unwrap_or_default();
+                    KeyChange::Stored(Held::new(start, head.expires_at), head.string_length()? as u64)
                 }
                 Some(mut held) => {
                     let size = match held.kind {
@@ -137,6 +154,21 @@ impl KeyFilter {
         }
         Some((batch.at, changes))
     }
+
+    fn start_of(&self, key: &[u8], head: &Held, pages: &LazyCell<Pages, impl FnOnce() -> Pages>) -> Option<Vec<u8>> {
+        if self.start_bytes == 0 {
+            return None;
+        }
+        let mut source =
+            |wanted: &[u8], _: bool| Ok(if wanted == key { Some(head) } else { BTreeMap::get(pages, wanted) }.cloned());
+        OpenString::open(&mut Draft::new(&mut source, Limits::default(), 0), key).ok()?.read(0..self.start_bytes).ok()
+    }
+}
+
+/// The pages that some operations store.
+fn internal_changes<'a>(operations: impl Iterator<Item = &'a str>) -> Pages {
+    let changes = operations.filter_map(|text| serde_json::from_str::<Element>(text).ok()?.into_change());
+    changes.filter(|(key, _)| is_internal(key)).filter_map(|(key, held)| Some((key, held?))).collect()
 }
 
 fn time_of(line: &str) -> Option<u64> {

@@ -1,5 +1,6 @@
 //! Defines `Overlay`, which holds the effects of the rounds that the leader has appended to its log, but has not applied
-//! yet. The next round reads the overlay before the store, so it does not wait for a commit.
+//! yet. The next round reads the overlay before the store, so it does not wait for a commit. When an entry is
+//! applied, its contents replace the residents of their keys, so a hot key is not parsed again.
 //!
 //! Invariant: a round leaves the overlay only after the store has its effects. A request that times out changes nothing
 //! here, because its entry may still be committed.
@@ -8,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_engine::{Held, Kind};
+use kvs_engine::{Content, Kind};
 
 use crate::execution::collect::Changes;
 
@@ -45,23 +46,24 @@ impl Overlay {
         }
         while let Some(layer) = self.layers.front().filter(|layer| layer.is_applied.load(Ordering::Acquire)) {
             self.bytes -= layer.bytes;
-            self.keys -= layer.changes.len();
+            self.keys -= layer.changes.all().len();
             self.layers.pop_front();
         }
     }
 
     /// Adds the effects of a round whose entry has `bytes` bytes. Set `is_applied` when the entry is applied.
     pub(crate) fn push(&mut self, changes: Changes, bytes: usize, is_applied: Arc<AtomicBool>) {
-        if !changes.is_empty() || bytes >= LARGE_ENTRY_BYTES {
-            self.keys += changes.len();
+        if !changes.all().is_empty() || bytes >= LARGE_ENTRY_BYTES {
+            self.keys += changes.all().len();
             self.bytes += bytes;
-            self.has_collections |= changes.values().flatten().any(|held| held.kind != Kind::String);
+            self.has_collections |=
+                changes.all().iter().flat_map(|(_, content)| content).any(|it| it.kind != Kind::String);
             self.layers.push_back(Layer { changes, bytes, is_applied });
         }
     }
 
     /// The newest change of a key.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Option<Held>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Option<Content>> {
         self.layers.iter().rev().find_map(|layer| layer.changes.get(key))
     }
 
@@ -74,7 +76,7 @@ impl Overlay {
     pub(crate) fn existence(&self) -> BTreeMap<&[u8], bool> {
         let mut existence = BTreeMap::new();
         for layer in &self.layers {
-            existence.extend(layer.changes.iter().map(|(key, held)| (&key[..], held.is_some())));
+            existence.extend(layer.changes.all().iter().map(|(key, content)| (&key[..], content.is_some())));
         }
         existence
     }

@@ -10,7 +10,9 @@ use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::stamps::DraftStamps;
-use kvs_engine::{Admission, CacheUpdate, Error, Measure, Operation, Outcome, Ran, Result, Work, Writing, deadline};
+use kvs_engine::{
+    Admission, CacheUpdate, Content, Error, Measure, Operation, Outcome, Ran, Result, Work, Writing, deadline,
+};
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::{LEAD_NOTE, UPKEEP};
 
@@ -65,17 +67,14 @@ impl Round {
         let admit = |request: &Admission<'_>| {
             if space.is_err() && !request.share.fits(|| store.used_quarters()) { space.clone() } else { Ok(()) }
         };
-        if batch.requests().any(|work| matches!(work, Work::Program(program) if program.begins_watch())) {
-            node.record_watch();
-        }
         let view = View {
             cache: (&store, if space.is_ok() { Writing::Patches } else { Writing::Images }),
-            may_have_watchers: &|| node.may_have_watchers(),
+            watched_keys: &|| node.watched_keys(),
             fence: &node.frontend.store.fence(),
             feed: &node.frontend.store.feed,
             read: |key: &[u8], wants_value| match overlay.get(key) {
-                Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
-                None => store.read(key, wants_value),
+                Some(changed) => Ok(changed.clone()),
+                None => store.load(key, wants_value),
             },
             list: |database| Ok(store.list_keys(database)?.into_iter().chain(overlay.keys().cloned()).collect()),
             page: &|database, cursor, count| {
@@ -95,7 +94,7 @@ impl Round {
         let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= max_time;
         let round = view.run(batch.requests().take(count), admit, is_late)?;
         node.frontend.store.feed.writes.count(round.written);
-        if round.changes.iter().flat_map(|(_, held)| held).map(|held| held.value.len()).sum::<usize>() > 2 * MAX_BYTES {
+        if round.changes.iter().flat_map(|(_, content)| content).map(Content::bytes).sum::<usize>() > 2 * MAX_BYTES {
             deadline::check_unlimited()?;
         }
         let (mut results, mut have_effects) = (Vec::new(), Vec::new());
@@ -113,14 +112,15 @@ impl Round {
         let upkeep = round.upkeep_keys.into_iter().map(|key| (UPKEEP.to_vec(), key));
         let hidden = receipts.into_messages().chain(upkeep).chain(lead_note(now.saturating_sub(machine_time)));
         let hidden = hidden.map(|(channel, payload)| Event::Message { channel, payload });
-        let (events, changes) = (round.history.into_events().chain(hidden), Changes::from_iter(round.changes));
+        let (events, changes) = (round.history.into_events().chain(hidden), Changes::new(round.changes));
         let reads_position = results.iter().any(Option::is_none);
         let mut entry = batch_of(events, &changes, now, options.limits.value_bytes, reads_position);
-        entry
-            .operations
-            .extend(round.silent_keys.iter().map(|key| Element::retired(key.clone(), changes[key].clone())));
+        for key in round.silent_keys {
+            let head = changes.get(&key).cloned().flatten().map(Content::into_held);
+            entry.operations.push(Element::retired(key, head));
+        }
         let seals = seal::grant(node, &mut entry.messages);
-        let proposal = Proposal::new(entry);
+        let proposal = Proposal::new(entry).with_contents(changes.downgrade());
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
             results.fill(Some(Err(Error::TooLarge { what: Measure::LogEntry, bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();
@@ -132,7 +132,7 @@ impl Round {
 
     /// Whether the entry of the round would have no change and no message.
     pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty() && !self.have_effects.contains(&true)
+        self.changes.all().is_empty() && !self.have_effects.contains(&true)
     }
 }
 

@@ -1,5 +1,5 @@
-//! Connects the feed of this member with the other members: tells the feed which keyspace notifications they want, and
-//! tells the leader that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
+//! Connects the feed of this member with the other members: tells the feed which keyspace notifications they want and which
+//! prefixes they watch, and tells the leader that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
 
 use std::sync::Arc;
 use std::time::Duration;

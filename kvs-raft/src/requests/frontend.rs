@@ -6,8 +6,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use kvs_engine::feed::WatchedKeys;
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Draft, Error, Held, KvStore, Operation, Outcome, Result, Work, Writing};
+use kvs_engine::{Completion, Content, Draft, Error, KvStore, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::{Notify, oneshot};
 
 use crate::base::keys::{self, POSITION_KEY, RESERVED_PREFIX};
@@ -103,7 +104,7 @@ impl Frontend {
         let view = View {
             fence: &conditions.fence,
             cache: (&store, Writing::Nothing),
-            may_have_watchers: &|| true,
+            watched_keys: &WatchedKeys::default,
             feed: &self.store.feed,
             read,
             list,
@@ -242,10 +243,10 @@ impl Frontend {
 }
 
 /// Reads a key, and lowers `first_expiry` to the time at which the key or the first of its fields expires.
-fn read_key(store: &KvStore, key: &[u8], wants_value: bool, first_expiry: &mut u64) -> Result<Option<Held>> {
-    let held = store.read(key, wants_value)?;
-    if let Some(expiry) = held.as_ref().and_then(Held::first_expiry) {
+fn read_key(store: &KvStore, key: &[u8], wants_value: bool, first_expiry: &mut u64) -> Result<Option<Content>> {
+    let content = store.load(key, wants_value)?;
+    if let Some(expiry) = content.as_ref().and_then(Content::first_expiry) {
         *first_expiry = expiry.min(*first_expiry);
     }
-    Ok(held)
+    Ok(content)
 }

@@ -6,16 +6,17 @@ use std::io;
 use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
-use kvs_engine::feed::Feed;
+use kvs_engine::feed::{Feed, WatchedKeys};
 use kvs_engine::{
-    Admission, Attempt, Counting, Draft, Error, Held, Hold, KeyPage, KnownSource, KvStore, Limits, Listed, Paged,
-    Program, Result, Round, Work, Writing,
+    Action, Admission, Attempt, Content, Counting, Draft, Error, Hold, KeyPage, KnownSource, KvStore, Limits, Listed,
+    Operation, Paged, Program, Result, Round, Watchers, Work, Writing,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
+use crate::base::level::LEVEL;
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
@@ -56,8 +57,8 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
     /// The store whose cache the round uses, and how it writes pages.
     pub(crate) cache: (&'f KvStore, Writing),
-    /// Whether a member may keep the values of changes for a `watch`.
-    pub(crate) may_have_watchers: &'f dyn Fn() -> bool,
+    /// The keys whose values a member may keep for a `watch`.
+    pub(crate) watched_keys: &'f dyn Fn() -> WatchedKeys,
     pub(crate) feed: &'f Feed,
     pub(crate) read: R,
     pub(crate) list: L,
@@ -70,7 +71,7 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) now: u64,
 }
 
-impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<u8>>>> View<'_, R, L> {
+impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<Vec<u8>>>> View<'_, R, L> {
     /// See [`Round::run`].
     ///
     /// # Errors
@@ -84,7 +85,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         let Self {
             fence,
             cache: (store, writing),
-            may_have_watchers,
+            watched_keys,
             feed,
             mut read,
             list,
@@ -138,8 +139,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
                 let mut draft = Draft::new(&mut source, limits, now);
                 store.share_cache(&mut draft, writing);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
-                draft.prepare_for_entry(may_have_watchers);
-                Round::run(draft, works, admit, is_late)
+                Round::run(draft, Watchers { are_of_group: true, keys: watched_keys }, works, admit, is_late)
             })
         });
         drop(source);
@@ -147,9 +147,12 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
     }
 }
 
-/// Appends the JSON in which a member forwards the work to its leader.
-pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
+/// Appends the JSON in which a member forwards the work to a leader with this level.
+pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
     let written = match work {
+        Work::Operation(Operation::Update { key, action: Action::ReadLength, .. }) if level < LEVEL => {
+            serde_json::to_writer(to, &Operation::Get { key: key.clone() })
+        }
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
             let client = program.client();
@@ -165,9 +168,9 @@ pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
 }
 
 /// Like [`encode`], for a read that gets no receipt.
-pub(crate) fn encode_without_receipt(read: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
+pub(crate) fn encode_without_receipt(read: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
     to.extend_from_slice(WITHOUT_RECEIPT.as_bytes());
-    encode(read, sent, to);
+    encode(read, level, sent, to);
     to.push(b'}');
 }
 

@@ -4,9 +4,10 @@
 //! at the same positions, whatever their version.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kvs_engine::feed::Event;
-use kvs_engine::{Change, Held, Kind, Presence, TimedChanges};
+use kvs_engine::{Change, ContentChange, Held, Kind, Presence, TimedChanges};
 
 use crate::storage::element::Element;
 use crate::storage::proposal::{Batch, Message};
@@ -14,6 +15,8 @@ use crate::storage::proposal::{Batch, Message};
 /// An entry whose operations are all [effects](Element::is_effect).
 pub(crate) struct EntryEffects {
     changes: Vec<Change>,
+    /// See [`TimedChanges::contents`].
+    pub(crate) contents: Option<Arc<Vec<ContentChange>>>,
     /// For each change that may be an event, the index of its operation.
     indexes: Vec<Option<usize>>,
     /// See [`Batch::expired`].
@@ -35,15 +38,17 @@ impl EntryEffects {
                 indexes.push((!is_silent).then_some(index));
             }
         }
-        Self { changes, indexes, expired, messages, now }
+        Self { changes, contents: None, indexes, expired, messages, now }
     }
 
     pub(crate) fn timed(&self) -> TimedChanges<'_> {
-        TimedChanges { changes: &self.changes, now: self.now }
+        let contents = self.contents.as_deref().map_or(&[][..], Vec::as_slice);
+        TimedChanges { changes: &self.changes, contents, now: self.now }
     }
 
-    pub(crate) fn has_paged_string(&self) -> bool {
-        self.changes.iter().flat_map(|(_, held)| held).any(Held::is_paged)
+    /// The keys of the changed paged strings.
+    pub(crate) fn paged_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.changes.iter().filter(|(_, held)| held.as_ref().is_some_and(Held::is_paged)).map(|(key, _)| &key[..])
     }
 
     /// The last change of each key, except for removals of missing keys. `presences` has the state of each change's key

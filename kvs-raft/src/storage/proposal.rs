@@ -4,10 +4,10 @@
 
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{Change, Operation, text};
+use kvs_engine::{Change, ContentChange, Operation, text};
 use kvs_protocol::channels::{LEAD_NOTE, RECEIPTS, UPKEEP};
 use kvs_protocol::hand_over::Successor;
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,9 @@ pub(crate) struct Proposal {
     /// Replaces the text, if that has stayed in the log.
     #[serde(skip)]
     deferred: Option<Arc<Deferred>>,
+    /// The changes in the overlay of the leader that has run the entry.
+    #[serde(skip)]
+    contents: Weak<Vec<ContentChange>>,
     #[serde(skip)]
     is_urgent: bool,
 }
@@ -167,7 +170,16 @@ impl Proposal {
                 .messages
                 .iter()
                 .any(|it| !it.channel.starts_with(RECEIPTS) && it.channel != LEAD_NOTE && it.channel != UPKEEP);
-        Self { text, decoded: Arc::new(Mutex::new(Some(batch))), deferred: None, is_urgent }
+        Self { text, decoded: Arc::new(Mutex::new(Some(batch))), deferred: None, contents: Weak::new(), is_urgent }
+    }
+
+    /// Lets the store keep the parsed form of the changes, if the leader still has it when the entry is applied.
+    pub(crate) fn with_contents(self, contents: Weak<Vec<ContentChange>>) -> Self {
+        Self { contents, ..self }
+    }
+
+    pub(crate) fn contents(&self) -> Option<Arc<Vec<ContentChange>>> {
+        self.contents.upgrade()
     }
 
     /// Whether this leader's followers need the entry at once, even without listeners:
@@ -182,7 +194,8 @@ impl Proposal {
     /// A proposal of `bytes` bytes that takes no memory until it is applied. It can't be stored or sent.
     pub(super) fn deferred(bytes: usize, read: impl Fn() -> io::Result<Self> + Send + Sync + 'static) -> Self {
         let deferred = Some(Arc::new(Deferred { bytes, read: Box::new(read) }));
-        Self { text: RawValue::NULL.to_owned().into(), decoded: Arc::default(), deferred, is_urgent: false }
+        let text = RawValue::NULL.to_owned().into();
+        Self { text, decoded: Arc::default(), deferred, contents: Weak::new(), is_urgent: false }
     }
 
     /// # Errors

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt as _, Stream, TryStreamExt as _};
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Event, WatchedKeys};
 use kvs_engine::{
     Backend as _, Error, Held, KeyIterator, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps,
     TimedChanges,
@@ -184,8 +184,8 @@ struct Unwritten {
     /// The position before the entry, if its first operation reads it.
     read_position: Option<Position>,
     is_raw: bool,
-    /// Whether watchers need the values of its paged strings.
-    joins_strings: bool,
+    /// `None` unless watchers need the value of one of its paged strings.
+    watched: Option<WatchedKeys>,
 }
 
 /// What the store takes in one atomic step.
@@ -204,7 +204,7 @@ impl Decoded {
         match self {
             Self::Effects(entries) => {
                 let changes = || entries.iter().flat_map(|entry| entry.effects.timed().changes);
-                entries.iter().any(|entry| entry.joins_strings)
+                entries.iter().any(|entry| entry.watched.is_some())
                     || changes().count() > MAX_QUICK_STEPS
                     || has_cold_record(&mut changes().map(|(key, _)| key.into()))
             }
@@ -234,9 +234,11 @@ fn decode(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::
         let read_position = batch.operations.first().is_some_and(Element::is_read).then_some(before);
         let is_raw = batch.raw;
         take_notes(store, &mut batch, position.index, position.at);
-        let effects = EntryEffects::of(batch, position.expiry_time(is_raw));
-        let joins_strings = !is_raw && store.feed.wants_values() && effects.has_paged_string();
-        decoded.push(Unwritten { position, effects, read_position, is_raw, joins_strings });
+        let mut effects = EntryEffects::of(batch, position.expiry_time(is_raw));
+        effects.contents = proposal.contents();
+        let watched = store.feed.watches.keys();
+        let joins_strings = !is_raw && !watched.is_empty() && effects.paged_keys().any(|key| watched.contains(key));
+        decoded.push(Unwritten { position, effects, read_position, is_raw, watched: joins_strings.then_some(watched) });
         before = position;
         // The record of the shard and the strings are read from the store, which must not have later changes by then.
         if is_raw || joins_strings {
@@ -270,20 +272,20 @@ fn write(store: &CurrentStore, decoded: Decoded) -> io::Result<Result<Vec<Writte
 fn write_effects(store: &CurrentStore, entries: Vec<Unwritten>) -> kvs_engine::Result<Vec<Written>> {
     let last_position = entries.last().expect("there is an entry").position;
     let position_change = [(POSITION_KEY.to_vec(), Some(Held::new(to_json(&last_position), None)))];
-    let position_change = TimedChanges { changes: &position_change, now: last_position.at };
+    let position_change = TimedChanges { changes: &position_change, contents: &[], now: last_position.at };
     let changes: Vec<_> = entries.iter().map(|entry| entry.effects.timed()).chain([position_change]).collect();
     let presences = store.get().apply_changes(&changes)?;
 
     let mut later_presences = &presences[..];
     let mut written = Vec::with_capacity(entries.len());
-    for Unwritten { position, effects, read_position, is_raw, joins_strings } in entries {
+    for Unwritten { position, effects, read_position, is_raw, watched } in entries {
         let presences = later_presences.split_off(..effects.timed().changes.len()).expect("each change has a presence");
         store.ownership.track(|| effects.stored_changes(presences));
         let results = Vec::from_iter(read_position.map(|read| Ok(Outcome::Value(Some(to_json(&read))))));
 
         let mut events = effects.into_events(presences);
-        if joins_strings {
-            store.get().join_strings(&mut events);
+        if let Some(watched) = watched {
+            store.get().join_strings(&watched, &mut events);
         }
         written.push(Written { position, results, events, is_raw });
     }

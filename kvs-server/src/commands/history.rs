@@ -128,6 +128,7 @@ impl History {
         }
         // Passes the changes of the stored keys that a filter finds and `is_wanted` accepts.
         let walk = |filter: KeyFilter, slot, is_wanted: &dyn Fn(u8) -> bool, visit: Visit<'_>| {
+            let filter = filter.with_starts(if self.values { MAX_VALUE_BYTES } else { 0 });
             let decode = &|line: &[u8]| {
                 let (at, changes) = filter.read_with_keys(line)?;
                 let wanted = changes.into_iter().filter(|(key, _)| is_wanted(split(key).0) && !is_of_group(key));
@@ -180,8 +181,9 @@ impl History {
         match change {
             KeyChange::Stored(Held { kind, value, expires_at, .. }, size) => {
                 let start = || value[..value.len().min(MAX_VALUE_BYTES)].escape_ascii().to_string();
-                // The entry of a paged string has only its length.
-                let value = (self.values && kind == Kind::String && value.len() as u64 == size).then(start);
+                // The entry that changes a part of a paged string, or its expiry, may have only its length.
+                let has_start = value.len() as u64 >= size.min(MAX_VALUE_BYTES as u64);
+                let value = (self.values && kind == Kind::String && has_start).then(start);
                 Event::Written(State { kind: kind.name().to_owned(), size, expires_at_ms: expires_at, value })
             }
             KeyChange::Removed => Event::Removed,

@@ -80,7 +80,7 @@ impl Double for CountingEngine {
     }
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        if matches!(operation, Operation::Get { .. }) {
+        if operation.is_read() {
             self.reads.fetch_add(1, Ordering::Relaxed);
             std::thread::sleep(self.read_delay);
         }
@@ -125,7 +125,7 @@ impl Double for CountingEngine {
         let mut is_paged = false;
         let mut read = |key: &[u8], _| {
             is_paged |= key == b"paged";
-            Ok(None)
+            Ok(None::<kvs_engine::Held>)
         };
         request(&mut Draft::new(&mut read, kvs_engine::Limits::default(), 0));
         is_paged.then(|| Box::new(LockedDisk(Arc::clone(&self.disk))) as _)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 
 use kvs_commands::{Channels, Scripts};
+use kvs_engine::feed::Watches;
 use kvs_protocol::compact::CompactRequest;
 use kvs_protocol::slow::SlowReport;
 use kvs_protocol::{Answer, Info};
@@ -26,12 +27,15 @@ const SINGLE: &str = "server";
 pub(super) enum Question {
     Compact(CompactRequest),
     SlowLog,
+    /// A watch of the stored keys with this prefix begins.
+    Watch(#[serde(with = "kvs_engine::text")] Vec<u8>),
 }
 
 pub(super) struct Members {
     /// The address of this member in its group.
     pub(super) own_name: Option<String>,
     pub(super) channels: Arc<Channels>,
+    pub(super) watches: Arc<Watches>,
     pub(super) compaction: Compaction,
     pub(super) slow_log: Arc<SlowLog>,
     pub(super) slow_syncs: Arc<SlowSyncs>,
@@ -73,6 +77,10 @@ impl Members {
                     self.compaction.start(*run);
                 }
                 json!(self.compaction.state())
+            }
+            Question::Watch(prefix) => {
+                self.watches.renew(prefix);
+                Value::Null
             }
         };
         (name.to_owned(), answer)

@@ -111,5 +111,5 @@ impl Writes {
 }
 
 const fn is_read(operation: &Operation) -> bool {
-    matches!(operation, Operation::Get { .. } | Operation::Update { action: Action::ReadExpiry, .. })
+    operation.is_read() || matches!(operation, Operation::Update { action: Action::ReadExpiry, .. })
 }

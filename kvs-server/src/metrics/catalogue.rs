@@ -214,6 +214,8 @@ catalogue! {
     ENGINE_COLLECTION_BYTES = gauge("kvs_engine_collection_memory_bytes", Bytes, &["kind"],
         "Memory used by large collections: `nodes` are cached pages, and `journals` are recent changes that a restart or a failover must read again.",
         "How much memory do large collections use?");
+    ENGINE_HOT_KEY_BYTES = gauge("kvs_engine_hot_key_memory_bytes", Bytes, &[],
+        "Memory used by the decoded copies of keys that are read often.", "How much memory do hot keys use?");
     ENGINE_READ_ONLY = gauge("kvs_engine_read_only", Flag, &[],
         "1 while the store is read-only because the volume is full.", "Are writes refused?");
     ENGINE_POISONED = gauge("kvs_engine_poisoned", Flag, &[],

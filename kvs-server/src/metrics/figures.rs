@@ -95,6 +95,7 @@ impl Figures {
         to.value(&catalogue::ENGINE_INDEX_BYTES, stats.index_bytes);
         let (nodes, journals) = stats.collection_bytes.unwrap_or_default();
         to.values(&catalogue::ENGINE_COLLECTION_BYTES, &[("nodes", nodes), ("journals", journals)]);
+        to.value(&catalogue::ENGINE_HOT_KEY_BYTES, stats.resident_bytes);
         to.value(&catalogue::ENGINE_REPLAYED_BYTES, stats.replayed_bytes);
         to.value(&catalogue::ENGINE_TORN_BYTES, stats.torn_bytes);
         to.value(&catalogue::ENGINE_CHECKPOINTS, stats.checkpoints);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvs_commands::{Registration, Scope};
 use kvs_engine::Kind;
 use kvs_engine::database::split;
-use kvs_engine::feed::{Event, Feed, Position, Reading};
+use kvs_engine::feed::{Event, Feed, Position, Reading, RunningWatch};
 use kvs_protocol::RequestId;
 use kvs_protocol::watch::{self, Watch, WatchLine};
 use tokio::sync::watch::Receiver;
@@ -23,8 +23,8 @@ pub(crate) struct Watcher {
     database: u8,
     /// The id that each line repeats.
     id: Option<RequestId>,
-    /// The memory of the prefix.
-    _registration: Registration,
+    /// The memory of the prefix, and its place among the watched ones.
+    _registration: (Registration, RunningWatch),
     feed: Arc<Feed>,
     changes: Receiver<u64>,
     /// The value of `changes` when the watch began.
@@ -48,7 +48,7 @@ impl Watcher {
     pub(crate) fn new(
         watch: Watch,
         database: u8,
-        registration: Registration,
+        registration: (Registration, RunningWatch),
         feed: Arc<Feed>,
         changes: Receiver<u64>,
     ) -> Self {
@@ -117,7 +117,7 @@ impl Watcher {
         }
         for (position, event) in entries.iter().flat_map(|entry| entry.changes_after(after)) {
             let Some(line) = self.line_of(&position, event) else { continue };
-            // Paged strings have no values in the ring before the first watch of this server.
+            // Paged strings have no values in the ring for a time in which nobody watched them.
             if matches!(event, Event::Change { held: Some(held), .. } if held.is_paged()) {
                 return Err(End::Compacted);
             }

@@ -15,6 +15,7 @@ mod failovers;
 mod field_times;
 mod founding;
 pub(crate) mod group;
+mod hot_keys;
 mod identity;
 mod idle_clients;
 mod impairments;

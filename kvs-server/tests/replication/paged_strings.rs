@@ -1,7 +1,11 @@
 //! Tests long strings that are stored in pages, on one server and on three members: their cost and their watchers.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use kvs_testing::resp::{self, Client, Reply, bulk, error};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
+
+use kvs_testing::resp::{self, Client, Reply, bulk, error, is_error};
 use serde_json::{Value, json};
 
 use crate::replication::group::{MEMBERS, Members};
@@ -63,9 +67,46 @@ fn a_watch_gets_the_whole_value_with_each_change() {
     watch_pipelined_changes(&members, 0);
 }
 
+/// Joining a string fails at its damaged page, so a request succeeds only if it leaves that page alone.
+#[test]
+fn a_request_reads_only_the_pages_that_it_needs_even_beside_a_watch() {
+    let members = store_of(1, &[]);
+    members.start_all();
+    let mut client = Client::connect(members.addrs[0]);
+    client.run(&format!("SETRANGE long 0 {}{}", "a".repeat(8_192), "z".repeat(4_096)));
+    members.take(0).stop();
+    let is_segment = |path: &PathBuf| fs::read(path).is_ok_and(|bytes| bytes.windows(4).any(|it| it == b"zzzz"));
+    let segment = fs::read_dir(members.data(0)).unwrap().map(|file| file.unwrap().path()).find(is_segment).unwrap();
+    members.start_one(0);
+    members.wait_until_ready();
+    let place = fs::read(&segment).unwrap().windows(4).position(|it| it == b"zzzz").unwrap();
+    File::options().write(true).open(segment).unwrap().write_all_at(b"y", place as u64).unwrap();
+
+    let _other_prefix = watch(&members, 0, None);
+    let mut client = Client::connect(members.addrs[0]);
+    for (line, reply) in [
+        ("SETBIT long 0 1", 0),
+        ("EXPIRE long 1000", 1),
+        ("BITCOUNT long 1 2", 6),
+        ("BITPOS long 0", 3),
+        ("DELIFEQ long other", 0),
+        ("DELEX long IFEQ other", 0),
+    ] {
+        assert_eq!(client.run(line), Reply::Number(reply), "{line}");
+    }
+    assert_eq!(client.run("SET long new IFEQ other"), Reply::Nil);
+    assert!(is_error(&client.run("INCR long"), "ERR value is not an integer"));
+    assert!(is_error(&client.run("PFCOUNT long"), "WRONGTYPE"));
+
+    let mut wire = Wire::connect(members.addrs[0]);
+    assert_eq!(wire.ask(r#"{"exists":{"key":"long"}}"#), r#"{"ok":true}"#);
+    assert_eq!(wire.ask(r#"{"length":{"key":"long"}}"#), r#"{"ok":12288}"#);
+    assert!(error(&client.run("GET long")).is_some());
+}
+
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
-fn members_log_only_the_head_and_join_values_after_their_first_watch() {
+fn members_log_only_the_head_and_a_watch_resumes_on_any_of_them() {
     let members = Members::start();
     members.wait_until_connected();
     let leader = members.leader();
@@ -89,16 +130,18 @@ fn members_log_only_the_head_and_join_values_after_their_first_watch() {
 
     members.catch_up();
     assert!(Client::connect(members.addrs[unwatched]).run("GET session") == bulk(&long));
-    let (mut resumed, first) = watch(&members, unwatched, Some(&start["position"]));
-    let lines = std::iter::once(first).chain(std::iter::repeat_with(|| next_change(&mut resumed)));
-    assert!(lines.take(3).any(|line| line["compacted"] == true));
+    drop(wire);
+    let (mut resumed, _) = watch(&members, unwatched, Some(&start["position"]));
+    for _ in 0..22 {
+        assert!(next_change(&mut resumed)["value"] == long);
+    }
 
     (0..MEMBERS).for_each(|number| watch_pipelined_changes(&members, number));
 }
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
-fn changes_of_a_paged_string_share_entries_until_a_member_has_a_watch() {
+fn changes_of_a_paged_string_share_entries_unless_a_member_watches_its_key() {
     const BITS: u64 = 200;
     let members = Members::start();
     members.wait_until_connected();
@@ -106,6 +149,7 @@ fn changes_of_a_paged_string_share_entries_until_a_member_has_a_watch() {
     let last_entry = || members.status(leader)["lastEntry"][1].as_u64().unwrap();
 
     let mut client = Client::connect(members.addrs[leader]);
+    let _other_prefix = watch(&members, watched, None);
     client.run("SETRANGE bits 5999 x");
     let before = last_entry();
     let lines = Vec::from_iter((0..BITS).map(|bit| format!("SETBIT bits {} 1", bit * 200)));

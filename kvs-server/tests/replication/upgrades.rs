@@ -2,9 +2,12 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use crate::replication::clients::command;
-use crate::replication::group::{MEMBERS, Members, poll, server_program};
+use crate::replication::group::{MEMBERS, Members, poll, previous_program, server_program};
+use crate::replication::hot_keys::{Commands, server_with_cache};
+use crate::replication::stores::store_of;
 use crate::support::output;
 use kvs_testing::resp::bulk;
 
@@ -71,5 +74,25 @@ fn a_group_that_is_too_old_is_upgraded_only_with_all_members_stopped() {
     for number in 0..MEMBERS {
         assert_eq!(command(&members, number, &["GET", "key"]), bulk("beside a new member"));
         assert_eq!(command(&members, number, &["HGET", "hash", "field"]), bulk("new"));
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn the_previous_release_reads_changes_and_verifies_the_pages_of_hot_keys() {
+    let (reference, _) = server_with_cache(Some(0));
+    let mut members = store_of(1, &[]);
+    let mut commands = Commands::new();
+
+    for program in [server_program(), previous_program()].into_iter().cycle().take(6) {
+        members.program = program;
+        members.start_all();
+        commands.compare(&[reference.addr, members.addrs[0]], 300, 12);
+        members.take(0).stop();
+
+        for program in [server_program(), previous_program()] {
+            let (code, report, _) = output(Command::new(program).arg("verify").arg("--data-dir").arg(members.data(0)));
+            assert_eq!(code, Some(0), "{report}");
+        }
     }
 }

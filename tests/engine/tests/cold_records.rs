@@ -127,7 +127,7 @@ fn bytes_requested_from_disk() -> usize {
 #[test]
 fn rehearsals_find_the_pages_of_a_request_one_after_another_and_change_nothing() {
     let (store, _directory) = cold_after(|store| {
-        let mut nothing = |_: &[u8], _| Ok(None);
+        let mut nothing = |_: &[u8], _| Ok(None::<kvs_engine::Held>);
         let mut draft = Draft::new(&mut nothing, Limits::default(), 0);
         let mut hash = Hash::open(&mut draft, b"hash").unwrap();
         (0..4).for_each(|field| assert!(hash.insert(&[field], &[b'v'; 1000]).unwrap()));

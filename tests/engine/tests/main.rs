@@ -35,6 +35,7 @@ mod plain_sets;
 mod races;
 mod repair;
 mod reserve;
+mod residents;
 mod rounds;
 mod scrub;
 mod support;

@@ -80,8 +80,8 @@ fn only_a_change_of_a_part_or_of_an_existing_expiry_needs_the_new_format() {
     let store = open_with(&disk, &roomy()).unwrap();
     store.set("first expiry", text(10_000)).unwrap();
     store.execute(expire("first expiry", EXPIRES_AT)).unwrap();
-    set_paged(&store, "one part", &text(PART_BYTES));
-    set_paged(&store, "counter", &[&b"HYLL"[..], &text(12_000)].concat());
+    set_paged(&store, "short", &text(512));
+    store.execute(append("one part", &text(PART_BYTES))).unwrap();
     assert_eq!((version(&disk), internal_keys(&store)), (4, 0));
 
     store.execute(append("one part", b"!")).unwrap();
@@ -279,6 +279,34 @@ fn an_evicted_string_leaves_no_page_although_lists_are_kept() {
         let keys = usize::try_from(store.count(None).unwrap()).unwrap();
         keys < 10 && internal_keys(&store) == 3 * keys
     });
+}
+
+#[test]
+fn an_eviction_counts_the_pages_of_the_strings_that_it_takes() {
+    const KEYS: u64 = 100;
+    let disk = MemoryStorage::new();
+    let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
+    let store = open_with(&disk, &options).unwrap();
+    (0..KEYS).for_each(|key| set_paged(&store, &key.to_string(), &[b'x'; 10_000]));
+    // These heads share a segment, which the last key seals.
+    (0..KEYS).for_each(|key| drop(store.execute(expire(&key.to_string(), EXPIRES_AT + 1))));
+    store.set("other", [b'x'; 70_000]).unwrap();
+    let max_data_bytes = store.stats().live_bytes - 10_000;
+    drop(store);
+
+    let cache = Cache { databases: vec![0], max_data_bytes: Some(max_data_bytes), ..Cache::default() };
+    let store = open_with(&disk, &Options { cache: Some(cache), ..options }).unwrap();
+    wait_until("the cache fits", || store.stats().live_bytes <= max_data_bytes);
+    assert!(store.count(None).unwrap() > KEYS * 8 / 10, "{:?} keys are left", store.count(None));
+}
+
+#[test]
+fn pages_count_towards_the_memory_of_the_index() {
+    let cache = Cache { databases: vec![0], max_keys: Some(100), ..Cache::default() };
+    let options = Options { segment_bytes: 32 * 1024, cache: Some(cache), ..Options::default() };
+    let store = open_with(&MemoryStorage::new(), &options).unwrap();
+    (0..50).for_each(|key| drop(store.execute(append(&key.to_string(), &text(10_000))).unwrap()));
+    wait_until("a key and its three pages count as four", || store.count(None).unwrap() <= 25);
 }
 
 #[test]

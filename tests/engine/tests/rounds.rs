@@ -7,12 +7,12 @@ use std::sync::mpsc::channel;
 use kvs_engine::Error::{Io, KeyNotFound, NoSpace, TooLarge};
 use kvs_engine::Outcome::Number;
 use kvs_engine::collection::{Hash, List, rename};
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Event, WatchedKeys};
 use kvs_engine::limits::DEFAULT_MAX_VALUE_BYTES;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Backend as _, Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Work,
-    version_of,
+    Backend as _, Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Watchers,
+    Work, version_of,
 };
 
 use crate::contract::programs::{Script, run};
@@ -57,8 +57,9 @@ fn with_list(disk: &MemoryStorage, options: &Options) -> KvStore {
 
 /// Runs one round on an empty store, without a limit of time.
 fn round_of(works: &[Work]) -> Round {
-    let mut nothing = |_: &[u8], _| Ok(None);
-    Round::run(Draft::new(&mut nothing, Limits::default(), 1), works, |_| Ok(()), |_| false)
+    let mut nothing = |_: &[u8], _| Ok(None::<Held>);
+    let watchers = Watchers { are_of_group: false, keys: &WatchedKeys::default };
+    Round::run(Draft::new(&mut nothing, Limits::default(), 1), watchers, works, |_| Ok(()), |_| false)
 }
 
 #[test]

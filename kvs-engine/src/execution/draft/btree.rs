@@ -26,6 +26,8 @@ use crate::pages::head::paged_string;
 pub(crate) const MAX_NODE_BYTES: usize = 2048;
 /// A branch with more bytes moves from the head to a page, because each change writes the whole head.
 const MAX_ROOT_BRANCH_BYTES: usize = 256;
+/// A leaf with more bytes moves from the head to a page while its collection is busy.
+const MAX_BUSY_ROOT_BYTES: usize = 1024;
 /// A changed node with fewer bytes is merged with a neighbor, unless it is at an end of a list or a stream.
 const MIN_NODE_BYTES: usize = 512;
 /// Many elements are inserted in runs of this size. Halving a run gives leaves that are three quarters full.
@@ -258,6 +260,19 @@ impl<'a, 's> Tree<'_, 'a, 's> {
         self.edit(Place::Anywhere, |editor, root| editor.remove_all(root, ranks, 0))
     }
 
+    /// Whether the root is a leaf that would be cheaper to change in a page.
+    pub(crate) fn has_busy_root(&self) -> bool {
+        self.pages.is_busy && self.root.is_leaf() && self.root.bytes() > MAX_BUSY_ROOT_BYTES && self.root.len() > 1
+    }
+
+    /// Moves a [busy](Self::has_busy_root) root to a page. The first change after the busy time moves it back.
+    pub(crate) fn page_root(&mut self) -> Result<()> {
+        let leaf = Arc::unwrap_or_clone(mem::take(self.root));
+        let mut editor = Editor { pages: self.pages, order: self.order, place: Place::Anywhere };
+        *self.root = Arc::new(editor.write(leaf, Vec::new())?);
+        Ok(())
+    }
+
     fn splice(&mut self, ranks: Range<u64>, new: &Node) -> Result<()> {
         let ranks = within(&ranks, &(0..self.root.count()));
         let place = match self.order {
@@ -288,7 +303,12 @@ impl<'a, 's> Tree<'_, 'a, 's> {
         }
         while !root.is_leaf() && root.len() == 1 {
             let (page, child) = self.pages.child(root, 0)?;
-            if (is_string || !child.is_leaf()) && child.len() > 1 && child.bytes() > max_root_bytes(&child) / 2 {
+            let max_lowered_bytes = match child.is_leaf() && !is_string {
+                true if self.pages.is_busy => MAX_BUSY_ROOT_BYTES / 2,
+                true => usize::MAX,
+                false => max_root_bytes(&child) / 2,
+            };
+            if child.len() > 1 && child.bytes() > max_lowered_bytes {
                 break;
             }
             self.pages.write_node(page, None)?;

@@ -1,11 +1,18 @@
 //! Defines `Changes`, the changed keys and nodes of a draft, with undo logs for nested savepoints. A request of a round
 //! is the outermost savepoint; a transaction, a script and a command are inside of it.
 //!
-//! Invariant: from the start of a savepoint on, the undo logs have one entry for each key and node that was changed in
-//! the savepoint. So their size does not depend on how often a key changes.
+//! Invariants:
+//! * each changed key has one *slot*, by which the undo log and the history of a round name it. A key keeps its slot
+//!   for as long as it has a change;
+//! * from the start of a savepoint on, the undo logs have one entry for each key and node that was changed in the
+//!   savepoint. So their size does not depend on how often a key changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
+use smallvec::SmallVec;
 
 use super::content::{Content, ContentChange};
 use super::memory::Footprint;
@@ -16,6 +23,21 @@ use crate::pages::head::page_map::PageMap;
 
 /// About the length of a page's key.
 const PAGE_KEY_BYTES: usize = 46;
+
+/// The number of a changed key. The numbers of a draft begin at 0, and have no gaps.
+pub(crate) type Slot = usize;
+
+/// A changed key.
+#[derive(Clone, Copy)]
+pub(crate) struct Changed<'a> {
+    pub(crate) slot: Slot,
+    pub(crate) key: &'a [u8],
+    /// `None` for a removal.
+    pub(crate) content: Option<&'a Content>,
+}
+
+/// The changed keys of a request. Most requests change only a few.
+pub(crate) type ChangedKeys<'a> = SmallVec<[Changed<'a>; 4]>;
 
 /// The new content of a key or of a page; `None` removes it.
 pub(super) struct Version<T = Content> {
@@ -38,23 +60,19 @@ trait Counted {
 
 impl Counted for Content {
     fn counter<'a>(&self, footprint: &'a mut Footprint) -> &'a mut usize {
-        match self {
-            Self::Text(held) if held.expires_at.is_some() => &mut footprint.expiring_values,
-            Self::Text(_) => &mut footprint.values,
-            Self::Collection(_) => &mut footprint.collections,
+        match self.expires_at {
+            _ if self.is_parsed() => &mut footprint.collections,
+            Some(_) => &mut footprint.expiring_values,
+            None => &mut footprint.values,
         }
     }
 
     fn elements(&self) -> usize {
-        let Self::Collection(collection) = self else { return 0 };
-        collection.head.roots.iter().map(|root| root.len()).sum()
+        Self::elements(self)
     }
 
     fn added_bytes(&self) -> usize {
-        match self {
-            Self::Text(held) => added_bytes(&held.value),
-            Self::Collection(collection) => added_bytes(&collection.head.to_text()),
-        }
+        added_bytes(&self.text())
     }
 }
 
@@ -90,14 +108,15 @@ pub(super) struct Savepoint {
 
 #[derive(Default)]
 pub(super) struct Changes {
-    keys: BTreeMap<Vec<u8>, Version>,
+    /// The version of a key is `None` if its change was undone.
+    slots: IndexMap<Vec<u8>, Option<Version>, RandomState>,
     /// The earlier version of each key; `None` if the key was unchanged.
-    undo: Vec<(Vec<u8>, Option<Version>)>,
+    undo: Vec<(Slot, Option<Version>)>,
     /// By the id of their collection.
     nodes: BTreeMap<u128, Nodes>,
     node_undo: Vec<NodeUndo>,
     /// The keys of [`set_for_request`](Self::set_for_request).
-    request_keys: Vec<Vec<u8>>,
+    request_slots: Vec<Slot>,
     /// The numbers of the latest savepoint, of the innermost open one, and of the request; 0 for none.
     latest: u64,
     innermost: u64,
@@ -111,7 +130,7 @@ pub(super) struct Changes {
 impl Changes {
     /// The new content of a key; `None` if the key is unchanged.
     pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Content>> {
-        self.keys.get(key).map(|version| &version.content)
+        self.slots.get(key)?.as_ref().map(|version| &version.content)
     }
 
     /// Like [`get`](Self::get), for the page of a node.
@@ -119,14 +138,20 @@ impl Changes {
         self.nodes.get(&id)?.get(&page).map(|version| &version.content)
     }
 
-    /// The changed keys that exist.
-    pub(super) fn stored_keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.keys.iter().filter(|(_, version)| version.content.is_some()).map(|(key, _)| &key[..])
+    /// The changed keys, in the order of their first changes.
+    pub(super) fn all(&self) -> impl Iterator<Item = Changed<'_>> {
+        (0..self.slots.len()).filter_map(|slot| self.at(slot))
     }
 
-    /// The changed keys, each with whether it exists.
-    pub(super) fn all_keys(&self) -> impl Iterator<Item = (&[u8], bool)> {
-        self.keys.iter().map(|(key, version)| (&key[..], version.content.is_some()))
+    /// The changed keys that exist.
+    pub(super) fn stored_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.all().filter(|changed| changed.content.is_some()).map(|changed| changed.key)
+    }
+
+    #[inline]
+    fn at(&self, slot: Slot) -> Option<Changed<'_>> {
+        let (key, version) = self.slots.get_index(slot)?;
+        Some(Changed { slot, key, content: version.as_ref()?.content.as_ref() })
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -143,7 +168,8 @@ impl Changes {
 
     /// The bytes that the encoding as JSON adds to the changes of the request. It reads all of them.
     pub(super) fn request_escape_bytes(&self) -> usize {
-        let keys = self.keys.iter().filter(|(_, it)| it.written_at >= self.request);
+        let keys = self.slots.iter().filter_map(|(key, version)| Some((key, version.as_ref()?)));
+        let keys = keys.filter(|(_, it)| it.written_at >= self.request);
         let nodes = self.nodes.values().flat_map(Nodes::values).filter(|it| it.written_at >= self.request);
         keys.map(|(key, version)| escape_bytes(key) + version.content.as_ref().map_or(0, Counted::added_bytes))
             .chain(nodes.flat_map(|version| &version.content).map(Counted::added_bytes))
@@ -152,20 +178,24 @@ impl Changes {
 
     /// The size of the keys and values that were changed in a savepoint, in bytes. Nodes are left out.
     pub(super) fn bytes_since(&self, savepoint: Savepoint) -> usize {
-        self.undo[savepoint.undo_length..].iter().map(|(key, _)| self.keys[key].bytes).sum()
+        self.undo[savepoint.undo_length..].iter().flat_map(|(slot, _)| &self.slots[*slot]).map(|it| it.bytes).sum()
     }
 
     /// The keys of clients that were changed in a savepoint, in order. Each comes with whether it existed before; `None`
     /// if only the source knows.
-    pub(super) fn keys_since(&self, savepoint: Savepoint) -> Vec<(Vec<u8>, Option<bool>)> {
-        let changed = self.undo[savepoint.undo_length..].iter().filter(|(key, _)| !is_internal(key));
-        changed.map(|(key, old)| (key.clone(), old.as_ref().map(|old| old.content.is_some()))).collect()
+    pub(super) fn since(&self, savepoint: Savepoint) -> impl Iterator<Item = (Changed<'_>, Option<bool>)> {
+        self.undo[savepoint.undo_length..].iter().filter_map(|(slot, old)| {
+            let changed = self.at(*slot).filter(|changed| !is_internal(changed.key))?;
+            Some((changed, old.as_ref().map(|old| old.content.is_some())))
+        })
     }
 
     pub(super) fn set(&mut self, key: Vec<u8>, content: Option<Content>) {
-        let old = self.replace(&key, Some(version_of(&key, content, self.latest)));
+        let version = version_of(&key, content, self.latest);
+        let slot = self.slot_of(key);
+        let old = self.replace(slot, Some(version));
         if precedes(old.as_ref(), self.innermost) {
-            self.undo.push((key, old));
+            self.undo.push((slot, old));
         }
     }
 
@@ -179,8 +209,15 @@ impl Changes {
 
     /// Sets a key that is unchanged so far. Only the undoing of the whole request undoes this change.
     pub(super) fn set_for_request(&mut self, key: Vec<u8>, content: Option<Content>) {
-        self.replace(&key, Some(version_of(&key, content, self.request)));
-        self.request_keys.push(key);
+        let version = version_of(&key, content, self.request);
+        let slot = self.slot_of(key);
+        self.replace(slot, Some(version));
+        self.request_slots.push(slot);
+    }
+
+    /// Sets a key after the last request. The sizes don't count it.
+    pub(super) fn set_finally(&mut self, key: Vec<u8>, content: Option<Content>) -> Slot {
+        self.slots.insert_full(key, Some(Version { content, bytes: 0, written_at: self.latest })).0
     }
 
     pub(super) fn begin(&mut self) -> Savepoint {
@@ -198,9 +235,10 @@ impl Changes {
 
     /// Ends a savepoint and all savepoints inside of it, and undoes their changes.
     pub(super) fn roll_back(&mut self, Savepoint { undo_length, node_undo_length, outer }: Savepoint) {
-        for (key, old) in self.undo.split_off(undo_length).into_iter().rev() {
-            self.replace(&key, old);
+        for (slot, old) in self.undo.split_off(undo_length).into_iter().rev() {
+            self.replace(slot, old);
         }
+        self.drop_unused_slots();
         for (id, page, old) in self.node_undo.split_off(node_undo_length).into_iter().rev() {
             self.replace_node(id, page, old);
         }
@@ -213,35 +251,61 @@ impl Changes {
     }
 
     /// The changes of the request in ascending key order, without those of internal keys.
-    pub(super) fn of_request(&self) -> Vec<ContentChange> {
-        let keys = self.undo.iter().map(|(key, _)| key).chain(&self.request_keys).filter(|key| !is_internal(key));
-        let mut changes: Vec<_> = keys.map(|key| (key.clone(), self.keys[key].content.clone())).collect();
-        changes.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+    pub(super) fn of_request(&self) -> ChangedKeys<'_> {
+        let mut changes = ChangedKeys::new();
+        for slot in self.undo.iter().map(|(slot, _)| slot).chain(&self.request_slots) {
+            if let Some(changed) = self.at(*slot).filter(|changed| !is_internal(changed.key)) {
+                changes.push(changed);
+            }
+        }
+        changes.sort_unstable_by_key(|changed| changed.key);
         changes
     }
 
     pub(super) fn keep_request(&mut self) {
         self.undo.clear();
         self.node_undo.clear();
-        self.request_keys.clear();
+        self.request_slots.clear();
     }
 
     pub(super) fn roll_back_request(&mut self) {
         self.roll_back(Savepoint::default());
-        for key in std::mem::take(&mut self.request_keys) {
-            self.replace(&key, None);
+        while let Some(slot) = self.request_slots.pop() {
+            self.replace(slot, None);
+        }
+        self.drop_unused_slots();
+    }
+
+    pub(super) fn take_nodes(&mut self) -> BTreeMap<u128, Nodes> {
+        std::mem::take(&mut self.nodes)
+    }
+
+    /// The changed keys in ascending order.
+    pub(super) fn into_sorted(self) -> Vec<ContentChange> {
+        let mut changes = Vec::with_capacity(self.slots.len());
+        changes.extend(self.slots.into_iter().filter_map(|(key, version)| Some((key, version?.content))));
+        changes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        changes
+    }
+
+    fn slot_of(&mut self, key: Vec<u8>) -> Slot {
+        let entry = self.slots.entry(key);
+        let slot = entry.index();
+        entry.or_default();
+        slot
+    }
+
+    /// Frees the last slots if their changes were undone, so that a script with failing commands takes no memory.
+    fn drop_unused_slots(&mut self) {
+        while self.slots.last().is_some_and(|(_, version)| version.is_none()) {
+            self.slots.pop();
         }
     }
 
-    /// The changed keys in ascending order, and the changed nodes.
-    pub(super) fn into_parts(self) -> (impl Iterator<Item = ContentChange>, BTreeMap<u128, Nodes>) {
-        (self.keys.into_iter().map(|(key, version)| (key, version.content)), self.nodes)
-    }
-
     /// Stores or forgets the version of a key, and updates the sizes. Returns the earlier version.
-    fn replace(&mut self, key: &[u8], new: Option<Version>) -> Option<Version> {
+    fn replace(&mut self, slot: Slot, new: Option<Version>) -> Option<Version> {
         new.as_ref().inspect(|new| self.count(new, usize::wrapping_add));
-        let old = if let Some(new) = new { self.keys.insert(key.to_vec(), new) } else { self.keys.remove(key) };
+        let old = std::mem::replace(&mut self.slots[slot], new);
         old.inspect(|old| self.count(old, usize::wrapping_sub))
     }
 
@@ -281,7 +345,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::execution::draft::source::Held;
+    use crate::execution::draft::Held;
     use crate::pages::head::entry::{Entry, Item};
 
     /// The length of the value of each key.
@@ -331,13 +395,13 @@ mod tests {
             let changed = change(&mut changes, &mut model, &mut random, 3);
             assert_eq!(changes.request_bytes(), changed.iter().map(|key| size_of_both(model[key])).sum::<usize>());
             if random.bool() {
-                assert_eq!(Vec::from_iter(changes.of_request().iter().map(|(key, _)| key[0])), Vec::from_iter(changed));
+                assert_eq!(Vec::from_iter(changes.of_request().iter().map(|it| it.key[0])), Vec::from_iter(changed));
                 changes.keep_request();
             } else {
                 changes.roll_back_request();
                 model = before;
             }
-            let lengths = changes.keys.iter().map(|(key, version)| (key[0], version.content.as_ref().unwrap().bytes()));
+            let lengths = changes.all().map(|changed| (changed.key[0], changed.content.unwrap().bytes()));
             assert_eq!(lengths.collect::<Model>(), model);
             assert_eq!(changes.bytes(), model.values().copied().map(size_of_both).sum::<usize>());
             for key in 0..6 {

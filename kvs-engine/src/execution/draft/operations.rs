@@ -6,8 +6,12 @@
 use super::strings::OpenString;
 use super::{Draft, Held, decimal, version_of};
 use crate::error::{Error, Result};
+use crate::interface::kind::Kind;
 use crate::interface::operation::{Action, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 use crate::pages::head::parse_integer;
+
+/// The longest text of a whole number.
+const MAX_INTEGER_BYTES: usize = 20;
 
 impl Draft<'_> {
     /// Applies an operation whose keys and values are within the limits. An operation that fails changes nothing.
@@ -86,9 +90,10 @@ fn run(draft: &mut Draft<'_>, operation: Operation) -> Result<Outcome> {
 fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome> {
     let held = match &action {
         Action::Remove | Action::Set { expiry: Expiry::Never | Expiry::At(_), .. } => None,
-        Action::Append { .. } | Action::Expire { .. } => None,
+        Action::Append { .. } | Action::Expire { .. } | Action::ReadLength => None,
         Action::Set { .. } | Action::ReadExpiry => draft.peek(&key)?,
-        Action::Add { .. } | Action::AddDecimal { .. } => draft.get_string(&key)?,
+        Action::Add { .. } => start_of_number(draft, &key)?,
+        Action::AddDecimal { .. } => draft.get_string(&key)?,
     };
     let expires_at = held.as_ref().and_then(|held| held.expires_at);
     let old = held.map(|held| held.value);
@@ -114,28 +119,47 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
         Action::Append { value } => draft.atomically(|draft| append(draft, &key, &value)),
         Action::Expire { expiry, condition } => expire(draft, key, expiry, condition).map(Outcome::Stored),
         Action::ReadExpiry => old.map(|_| Outcome::ExpiresAt(expires_at)).ok_or(Error::KeyNotFound),
+        Action::ReadLength => {
+            let string = OpenString::open(draft, &key)?;
+            Ok(if string.exists() { length_of(&string) } else { Outcome::Value(None) })
+        }
     }
+}
+
+/// Enough of a string to show whether it is a whole number.
+fn start_of_number(draft: &mut Draft<'_>, key: &[u8]) -> Result<Option<Held>> {
+    match draft.content(key)? {
+        Some(short) if short.kind == Kind::String && short.bytes() <= MAX_INTEGER_BYTES => Ok(Some(short.into_held())),
+        Some(other) => {
+            Ok(Some(Held::new(OpenString::open(draft, key)?.read(0..MAX_INTEGER_BYTES + 1)?, other.expires_at)))
+        }
+        None => Ok(None),
+    }
+}
+
+fn length_of(string: &OpenString<'_, '_>) -> Outcome {
+    Outcome::Number(i64::try_from(string.length()).expect("the length of a value"))
 }
 
 fn append(draft: &mut Draft<'_>, key: &[u8], bytes: &[u8]) -> Result<Outcome> {
     let mut string = OpenString::open(draft, key)?;
     string.write(string.length(), bytes)?;
 
-    let length = i64::try_from(string.length()).expect("the length of a value");
-    string.save().map(|()| Outcome::Number(length))
+    let length = length_of(&string);
+    string.save().map(|()| length)
 }
 
 /// Returns whether the key exists, and accepts the expiry.
 fn expire(draft: &mut Draft<'_>, key: Vec<u8>, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
-    let accepts = |&Held { expires_at, .. }: &Held| {
+    let accepts = |expires_at: Option<u64>| {
         condition.holds(expires_at, expiry.after(expires_at))
             && (expires_at.is_some() || !matches!(expiry, Expiry::Later(_)))
     };
     // A refusal needs no value.
-    if condition != ExpiryCondition::Always && !draft.peek(&key)?.as_ref().is_some_and(accepts) {
+    if condition != ExpiryCondition::Always && !draft.peek(&key)?.is_some_and(|held| accepts(held.expires_at)) {
         return Ok(false);
     }
-    let Some(stored) = draft.stored(&key)?.filter(accepts) else { return Ok(false) };
+    let Some(stored) = draft.content(&key)?.filter(|stored| accepts(stored.expires_at)) else { return Ok(false) };
 
     let later = expiry.after(stored.expires_at);
     if later == stored.expires_at {
@@ -155,7 +179,7 @@ fn holds(draft: &mut Draft<'_>, key: &[u8], condition: &Expected) -> Result<bool
         Expected::Anything => true,
         Expected::Missing => draft.peek(key)?.is_none(),
         Expected::Present => draft.peek(key)?.is_some(),
-        Expected::Value(value) => draft.get_string(key)?.is_some_and(|held| held.value == *value),
+        Expected::Value(value) => OpenString::open(draft, key)?.equals(value)?,
         Expected::Version(version) => version_of(draft.stored(key)?.as_ref()) == *version,
     })
 }

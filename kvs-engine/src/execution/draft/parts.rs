@@ -30,26 +30,44 @@ pub(super) fn read(draft: &mut Draft<'_>, key: &[u8], head: &Head, range: Range<
     let parts = list(&mut pages, head, ranks.clone())?;
 
     let mut bytes = Vec::with_capacity(range.len());
-    let mut has_read_ahead = false;
+    let mut may_read_ahead = parts.len() > 1;
     for (index, rank) in ranks.enumerate() {
-        let began = Instant::now();
-        let part = pages.load(Some(parts[index]))?;
-        if !has_read_ahead && began.elapsed() >= COLD_READ_TIME {
-            has_read_ahead = true;
-            read_ahead(&pages, &parts[index + 1..]);
-        }
-
         let wanted = within_part(&range, rank);
-        let length = bytes.len() + wanted.len();
-        bytes.extend_from_slice(part.get(wanted.start..wanted.end.min(part.len())).unwrap_or_default());
-        bytes.resize(length, 0);
+        let end = bytes.len() + wanted.len();
+        if let Item::Long { length, page, .. } = parts[index] {
+            let began = may_read_ahead.then(Instant::now);
+            let part = pages.load_long(length, page)?;
+            if began.is_some_and(|began| began.elapsed() >= COLD_READ_TIME) {
+                may_read_ahead = false;
+                read_ahead(&pages, &parts[index + 1..]);
+            }
+            bytes.extend_from_slice(part.text().get(wanted.start..wanted.end.min(part.bytes())).unwrap_or_default());
+        }
+        bytes.resize(end, 0);
     }
     Ok(bytes)
+}
+
+/// Gives a string other bytes, without reading its old ones. The caller stores the head.
+///
+/// The changes include every page of the new string, so one entry of a group's log has the whole value.
+pub(super) fn replace(draft: &mut Draft<'_>, key: &[u8], head: &mut Head, bytes: &[u8]) -> Result<()> {
+    let mut pages = Pages::open(draft, key, head)?;
+    // A node that stays the same would not be among the changes.
+    if head.has_nodes() || !head.journal.is_empty() {
+        pages.dispose(head);
+    }
+    let mut tree = Tree { pages: &mut pages, root: &mut head.roots[0], order: Order::Position };
+    tree.remove(count_parts(bytes.len())..u64::MAX)?;
+
+    head.string_length = Some(0);
+    write(draft, key, head, 0, bytes)
 }
 
 /// Overwrites the bytes from an offset on, and pads the string with zeros up to there. The caller stores the head.
 pub(super) fn write(draft: &mut Draft<'_>, key: &[u8], head: &mut Head, offset: usize, bytes: &[u8]) -> Result<()> {
     let patch = Patch { range: offset..offset + bytes.len(), bytes };
+    let old_length = head.string_length.unwrap_or(0);
     let mut pages = Pages::open(draft, key, head)?;
     let mut tree = Tree { pages: &mut pages, root: &mut head.roots[0], order: Order::Position };
     let old_parts = tree.root.count();
@@ -57,7 +75,9 @@ pub(super) fn write(draft: &mut Draft<'_>, key: &[u8], head: &mut Head, offset: 
     for rank in ranks_of(&patch.range).take_while(|rank| *rank < old_parts) {
         let element = tree.element(rank)?;
         let old = element.entry().name;
-        let part = patch.apply(tree.pages.load(old)?.into_owned(), rank);
+        let old_bytes = within_part(&(0..old_length), rank);
+        let is_covered = patch.covers(old_bytes, rank);
+        let part = patch.apply(if is_covered { Vec::new() } else { tree.pages.load(old)?.into_owned() }, rank);
         let new = store(tree.pages, old.and_then(Item::owned_page), part)?;
         if old != Some(new) {
             tree.replace(rank, Entry::element(b"", new, None))?;
@@ -81,6 +101,12 @@ struct Patch<'a> {
 }
 
 impl Patch<'_> {
+    /// Whether the patch overwrites all of these bytes of a part.
+    fn covers(&self, bytes: Range<usize>, rank: u64) -> bool {
+        let place = within_part(&self.range, rank);
+        place.start <= bytes.start && bytes.end <= place.end
+    }
+
     /// The new content of a part.
     fn apply(&self, mut part: Vec<u8>, rank: u64) -> Vec<u8> {
         let place = within_part(&self.range, rank);

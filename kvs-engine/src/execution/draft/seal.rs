@@ -6,14 +6,16 @@
 //! * the cache gets the changes only after the store has them, so a refused round costs no reload.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
-use super::changes::{Changes, Nodes};
+use super::changes::{Changes, Nodes, Slot};
 use super::content::{Collection, Content, ContentChange};
-use super::source::{Change, Held, Source};
+use super::held::Held;
+use super::source::Source;
 use super::trees::{Open, Trees, Writing};
 use crate::pages::head::node::Node;
-use crate::pages::head::{journal_key, page_key};
+use crate::pages::head::{Head, journal_key, page_key};
 use crate::pages::journal::{Chain, diff, write_part};
 use crate::pages::node_cache::{ChangedNodes, NodeCache, Shared, Step, Version};
 use crate::system::sync::Lock as _;
@@ -53,67 +55,100 @@ impl CacheUpdate {
 #[derive(Default)]
 pub(crate) struct Sealed {
     /// In ascending key order.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<ContentChange>,
     /// The heads that name other records now.
-    pub(crate) heads: Vec<(Vec<u8>, Content)>,
+    pub(crate) heads: Vec<SealedHead>,
     pub(crate) update: CacheUpdate,
+}
+
+pub(crate) struct SealedHead {
+    pub(crate) slot: Slot,
+    pub(crate) key: Vec<u8>,
+    pub(crate) content: Content,
+}
+
+/// A collection whose journal the round may change.
+struct Due {
+    key: Vec<u8>,
+    content: Content,
+    collection: Arc<Collection>,
+    is_idle: bool,
 }
 
 /// The journals of the `idle` collections are retired as far as one round may.
 pub(super) fn seal(
     mut trees: Trees,
     source: &mut dyn Source,
-    changes: Changes,
-    idle: Vec<(Vec<u8>, Held)>,
+    mut changes: Changes,
+    idle: Vec<(Vec<u8>, Content)>,
     now: u64,
 ) -> Sealed {
-    let (changes, mut changed_nodes) = changes.into_parts();
+    let mut changed_nodes = changes.take_nodes();
     if trees.writing == Writing::Nothing {
         trees.open.clear();
     }
     if trees.open.is_empty() && changed_nodes.is_empty() {
-        return Sealed { changes: changes.map(encode).collect(), ..Sealed::default() };
+        return Sealed { changes: changes.into_sorted(), ..Sealed::default() };
     }
-    let (mut changes, mut sealed) = (changes.collect::<BTreeMap<_, _>>(), Sealed::default());
-    let mut idle = BTreeMap::from_iter(idle);
-    let mut heads = Vec::from_iter(changes.iter().filter_map(|(key, content)| {
-        // An erasure also retires the journal of a collection that changes in every round.
-        let is_idle = idle.remove(key).is_some();
-        Some((content.as_ref()?.to_collection()?, key.clone(), is_idle))
-    }));
-    heads.extend(idle.into_iter().filter_map(|(key, held)| Some((Content::from(held).to_collection()?, key, true))));
-    heads.retain(|(collection, ..)| trees.open.contains_key(&collection.head.id));
-    for (collection, key, is_idle) in heads {
+
+    let mut sealed = Sealed::default();
+    for Due { key, content, collection, is_idle } in find_due(&trees, &changes, idle) {
         let id = collection.head.id;
         let retired = retire(&trees, source, id, is_idle).unwrap_or_default();
         let Some(open) = trees.open.remove(&id) else { continue };
-        let mut version = Version { revision: collection.head.revision, journal: open.version.journal.clone() };
-        version.journal.start += retired.records;
-        changes.extend((open.version.journal.start..version.journal.start).map(|it| (journal_key(id, it), None)));
         let nodes = changed_nodes.remove(&id).unwrap_or_default();
         let (record, nodes) = write_pages(&mut changes, id, &open, nodes, &retired.images);
-        if !record.is_empty() {
-            changes.insert(journal_key(id, version.journal.end), Some(Held::new(record.clone(), None).into()));
-            version.journal.end += 1;
+        let journal = write_journal(&mut changes, id, &open.version.journal, retired.records, &record);
+
+        if journal != collection.head.journal {
+            let head = Head { journal: journal.clone(), ..collection.head.clone() };
+            let content = content.with_collection(Collection::new(head, collection.pace));
+            let slot = changes.set_finally(key.clone(), Some(content.clone()));
+            sealed.heads.push(SealedHead { slot, key: key.clone(), content });
         }
-        if version.journal != collection.head.journal {
-            let mut collection = Collection::clone(&collection);
-            collection.head.journal = version.journal.clone();
-            changes.insert(key.clone(), Some(collection.into()));
-            sealed.heads.extend(changes[&key].clone().map(|head| (key.clone(), head)));
-        }
+        let version = Version { revision: collection.head.revision, journal };
         sealed.update.steps.push((open.cached, open.version, Step { key, version, record, nodes, now }));
     }
+
     // These collections are new or removed, so they have no journal.
     for (id, nodes) in changed_nodes {
-        changes.extend(nodes.iter().map(|(page, node)| (page_key(id, *page), node.content.as_deref().map(image))));
+        for (page, node) in nodes {
+            changes.set_finally(page_key(id, page), node.content.as_deref().map(image));
+        }
     }
-    (sealed.changes, sealed.update.cache) = (changes.into_iter().map(encode).collect(), trees.cache.take());
+    sealed.changes = changes.into_sorted();
+    sealed.update.cache = trees.cache.take();
     sealed
 }
 
-fn encode((key, content): ContentChange) -> Change {
-    (key, content.map(Content::into_held))
+/// The open collections that have changed or are idle.
+fn find_due(trees: &Trees, changes: &Changes, idle: Vec<(Vec<u8>, Content)>) -> Vec<Due> {
+    let due = |key: &[u8], content: &Content, is_idle| {
+        let collection = content.to_collection().filter(|it| trees.open.contains_key(&it.head.id))?;
+        Some(Due { key: key.to_vec(), content: content.clone(), collection, is_idle })
+    };
+    let mut idle = BTreeMap::from_iter(idle);
+    let mut found = Vec::with_capacity(trees.open.len());
+    for changed in changes.all() {
+        // An erasure also retires the journal of a collection that changes in every round.
+        let is_idle = idle.remove(changed.key).is_some();
+        found.extend(changed.content.and_then(|content| due(changed.key, content, is_idle)));
+    }
+    found.extend(idle.iter().filter_map(|(key, content)| due(key, content, true)));
+    found
+}
+
+/// Removes the oldest `retired` records of a journal, and appends `record` unless it is empty. Returns the new numbers.
+fn write_journal(changes: &mut Changes, id: u128, old: &Range<u64>, retired: u64, record: &[u8]) -> Range<u64> {
+    let start = old.start + retired;
+    for number in old.start..start {
+        changes.set_finally(journal_key(id, number), None);
+    }
+    if record.is_empty() {
+        return start..old.end;
+    }
+    changes.set_finally(journal_key(id, old.end), Some(Held::new(record.to_vec(), None).into()));
+    start..old.end + 1
 }
 
 fn image(node: &Node) -> Content {
@@ -160,13 +195,13 @@ fn retire(trees: &Trees, source: &mut dyn Source, id: u128, is_idle: bool) -> Op
 /// Adds the images and removals of a collection's pages to `changes`. Returns the record for the journal, and the
 /// changes for the cache. The chains of the `retired` pages end with their records.
 fn write_pages(
-    changes: &mut BTreeMap<Vec<u8>, Option<Content>>,
+    changes: &mut Changes,
     id: u128,
     open: &Open,
     changed: Nodes,
     retired: &BTreeMap<u64, Arc<Node>>,
 ) -> (Vec<u8>, ChangedNodes) {
-    let kept_trash = open.trashed.iter().filter(|(key, _)| matches!(changes.get(*key), Some(Some(_))));
+    let kept_trash = open.trashed.iter().filter(|(key, _)| matches!(changes.get(key), Some(Some(_))));
     let trashed: BTreeSet<u64> = kept_trash.flat_map(|(_, pages)| pages).copied().collect();
     let unchanged = retired.keys().filter(|page| !trashed.contains(page)).chain(&trashed);
     let unchanged: Vec<_> = unchanged.filter(|page| !changed.contains_key(page)).map(|page| (*page, None)).collect();
@@ -185,8 +220,8 @@ fn write_pages(
                 beginnings += usize::from(chain.is_none());
                 write_part(page, chain.is_none().then(|| old.text_from(0)), &patches, &mut record);
             }
-            Fate::Image(node) => _ = changes.insert(page_key(id, page), Some(image(node))),
-            Fate::Gone => _ = changes.insert(page_key(id, page), None),
+            Fate::Image(node) => _ = changes.set_finally(page_key(id, page), Some(image(node))),
+            Fate::Gone => _ = changes.set_finally(page_key(id, page), None),
         }
         if chain.is_some() && !matches!(fate, Fate::Same | Fate::Patch(_)) {
             write_part(page, None, &[], &mut record);

@@ -1,115 +1,22 @@
-//! Defines `Source`, from which a draft reads keys, and `Held`, the content of a key.
+//! Defines `Source`, from which a draft reads keys.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use super::content::Content;
 use crate::error::{Error, Measure, Result};
-use crate::interface::kind::Kind;
 use crate::interface::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
-use crate::pages::head::field_times::{self, FieldTimes};
-use crate::pages::head::paged_length;
-
-/// The value and expiry of a key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Held {
-    /// The value. It may be empty if the reader did not request it, unless it has [`FieldTimes`] or
-    /// [is paged](Self::is_paged).
-    pub value: Vec<u8>,
-    /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
-    pub expires_at: Option<u64>,
-    /// The type of the value.
-    pub kind: Kind,
-}
-
-impl Held {
-    /// A string.
-    #[must_use]
-    pub fn new(value: Vec<u8>, expires_at: Option<u64>) -> Self {
-        Self::of_kind(Kind::String, value, expires_at)
-    }
-
-    /// A value of any type.
-    #[must_use]
-    pub fn of_kind(kind: Kind, value: Vec<u8>, expires_at: Option<u64>) -> Self {
-        Self { value, expires_at, kind }
-    }
-
-    /// A copy, as [`Source::read`] returns it.
-    #[must_use]
-    pub fn copy(&self, wants_value: bool) -> Self {
-        let has_value = wants_value || self.field_times().is_some() || self.is_paged();
-        Self { value: if has_value { self.value.clone() } else { Vec::new() }, ..*self }
-    }
-
-    /// Whether this is the head of a string that is stored as a list of its parts. [`Draft::get`](crate::Draft::get)
-    /// joins them.
-    #[inline]
-    #[must_use]
-    pub fn is_paged(&self) -> bool {
-        paged_length(self.kind, &self.value).is_some()
-    }
-
-    /// The type that clients see.
-    #[inline]
-    #[must_use]
-    pub fn client_kind(&self) -> Kind {
-        if self.is_paged() { Kind::String } else { self.kind }
-    }
-
-    /// The length of a string in either form; `None` for a collection.
-    #[must_use]
-    pub fn string_length(&self) -> Option<usize> {
-        if self.kind == Kind::String { Some(self.value.len()) } else { paged_length(self.kind, &self.value) }
-    }
-
-    #[inline]
-    pub(crate) fn field_times(&self) -> Option<FieldTimes> {
-        FieldTimes::of(self.kind, &self.value)
-    }
-
-    /// When the key or the first of its fields expires.
-    #[inline]
-    #[must_use]
-    pub fn first_expiry(&self) -> Option<u64> {
-        field_times::first_expiry(self.expires_at, self.field_times())
-    }
-
-    /// When the key or the last of its fields expires.
-    #[inline]
-    #[must_use]
-    pub(crate) fn ends_at(&self) -> Option<u64> {
-        field_times::ends_at(self.expires_at, self.field_times())
-    }
-
-    /// Whether the key, or each of its fields, has expired.
-    #[inline]
-    pub(crate) fn has_ended(&self, now: u64) -> bool {
-        self.ends_at().is_some_and(|at| at <= now)
-    }
-
-    pub(crate) fn has_expired_fields(&self, now: u64) -> bool {
-        self.field_times().is_some_and(|times| times.first <= now)
-    }
-
-    pub(crate) fn is_expired(&self, now: u64) -> bool {
-        self.expires_at.is_some_and(|at| at <= now)
-    }
-}
-
-/// A key and its new value; `None` removes the key.
-pub type Change = (Vec<u8>, Option<Held>);
 
 /// Stored keys, and the cursor of the next page; 0 after the last page.
 pub type KeyPage = (Vec<Vec<u8>>, u64);
 
 /// The keys that a draft reads.
 pub trait Source {
-    /// Reads a key, even if it has expired. May leave out the [value](Held::value) unless `wants_value` is set.
+    /// Reads a key, even if it has expired. May leave out the [value](super::Held::value) unless `wants_value` is set.
     ///
     /// # Errors
     /// [`Error::Corruption`] and I/O errors.
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>>;
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>>;
 
     /// Whether any key may be a collection. If not, a draft replaces a key without reading it.
     fn may_have_collections(&self) -> bool {
@@ -144,9 +51,9 @@ pub trait Source {
     }
 }
 
-impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for F {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-        self(key, wants_value)
+impl<F: FnMut(&[u8], bool) -> Result<Option<C>>, C: Into<Content>> Source for F {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
+        Ok(self(key, wants_value)?.map(Into::into))
     }
 }
 
@@ -158,9 +65,9 @@ pub struct KnownSource<F> {
     pub may_have_collections: bool,
 }
 
-impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for KnownSource<F> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-        (self.read)(key, wants_value)
+impl<F: Source> Source for KnownSource<F> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
+        self.read.read(key, wants_value)
     }
 
     fn may_have_collections(&self) -> bool {
@@ -183,7 +90,7 @@ impl<S, L> Listed<S, L> {
 }
 
 impl<S: Source, L: FnMut(u8) -> Result<Vec<Vec<u8>>>> Source for Listed<S, L> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         self.source.read(key, wants_value)
     }
 
@@ -210,7 +117,7 @@ pub struct Paged<S, P> {
 }
 
 impl<S: Source, P: FnMut(u8, u64, usize) -> Result<KeyPage>> Source for Paged<S, P> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         self.source.read(key, wants_value)
     }
 
@@ -236,7 +143,7 @@ pub struct Counting<S, C> {
 }
 
 impl<S: Source, C: FnMut(u8) -> Result<u64>> Source for Counting<S, C> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Content>> {
         self.source.read(key, wants_value)
     }
 

@@ -2,22 +2,22 @@
 //! [paged](crate::pages::head::paged_string).
 //!
 //! Invariants:
-//! * only a change of a part, or of an existing expiry, turns a long string into pages. Storing a whole value always
-//!   writes one record;
+//! * only a change of a part, or of an existing expiry, turns a long string into pages. Storing a whole value writes one
+//!   record, unless it replaces a paged string whose expiry was renewed;
 //! * after an error, the draft may hold a part of a change, which the caller must undo.
 
 use std::ops::Range;
-use std::rc::Rc;
 
-use super::{Draft, Held, Writing, parts};
+use super::{Content, Draft, Held, Pace, Writing, parts};
 use crate::error::{Error, Measure, Result};
 use crate::interface::kind::Kind;
 use crate::interface::limits::check;
 use crate::pages::head::paged_string::PART_BYTES;
-use crate::pages::head::{Head, parse_head};
+use crate::pages::head::{Head, damaged_head};
 
-/// The start of a HyperLogLog counter. Its commands rewrite it whole, so it stays one record.
-const COUNTER_MAGIC: &[u8] = b"HYLL";
+/// A longer string gets pages when its expiry is renewed. Pages must not take the credit of a full disk from a string
+/// that has it.
+const MAX_RENEWED_RECORD_BYTES: usize = 512;
 
 impl Draft<'_> {
     /// The value and expiry of a key; `None` if the key is missing or has expired.
@@ -26,24 +26,10 @@ impl Draft<'_> {
     /// The errors of the [`Source`](super::Source), and [`Error::Corruption`](crate::Error::Corruption) if a page of a
     /// string is missing.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<Held>> {
-        match self.stored(key)? {
+        match self.content(key)? {
             Some(head) if head.is_paged() => self.join(key, &head).map(Some),
-            held => Ok(held),
+            content => Ok(content.map(Content::into_held)),
         }
-    }
-
-    /// Like [`get`](Self::get), for a key that many requests of a round read. The source is asked only once.
-    ///
-    /// # Errors
-    /// As [`get`](Self::get).
-    pub fn get_shared(&mut self, key: &[u8]) -> Result<Option<Rc<Held>>> {
-        if self.changes.get(key).is_some() {
-            return Ok(self.get(key)?.map(Rc::new));
-        }
-        if self.shared.as_ref().is_none_or(|(known, _)| known != key) {
-            self.shared = self.get(key)?.map(|held| (key.to_vec(), Rc::new(held)));
-        }
-        Ok(self.shared.as_ref().map(|(_, held)| Rc::clone(held)))
     }
 
     /// Like [`get`](Self::get), for a key that must be a string.
@@ -58,10 +44,10 @@ impl Draft<'_> {
     }
 
     /// The whole string of a [paged](Held::is_paged) head.
-    pub(crate) fn join(&mut self, key: &[u8], held: &Held) -> Result<Held> {
-        let head = parse_head(&held.value)?;
-        let value = parts::read(self, key, &head, 0..head.string_length.unwrap_or(0))?;
-        Ok(Held::new(value, held.expires_at))
+    pub(crate) fn join(&mut self, key: &[u8], paged: &Content) -> Result<Held> {
+        let head = &paged.to_collection().ok_or_else(damaged_head)?.head;
+        let value = parts::read(self, key, head, 0..head.string_length.unwrap_or(0))?;
+        Ok(Held::new(value, paged.expires_at))
     }
 
     /// Like [`get`](Self::get), between two requests of a round. A failure concerns neither of them.
@@ -71,21 +57,52 @@ impl Draft<'_> {
         held.ok()?
     }
 
-    /// Gives a key of any type another expiry. `stored` is its [stored](Self::stored) content.
-    pub(super) fn set_expiry(&mut self, key: Vec<u8>, stored: Held, expires_at: Option<u64>) -> Result<()> {
-        if stored.kind == Kind::String {
-            return OpenString::of(self, key, Some(stored))?.set_expiry(expires_at);
+    /// Gives a key of any type another expiry. `stored` is its [content](Self::content).
+    pub(super) fn set_expiry(&mut self, key: Vec<u8>, stored: Content, expires_at: Option<u64>) -> Result<()> {
+        if expires_at.is_some_and(|at| at <= self.now) {
+            return self.remove(&key).map(drop);
         }
-        let head = Held { expires_at, ..stored };
-        if head.is_expired(self.now) {
-            return self.replace(key, head);
-        }
-        self.store(key, Some(head));
+        // Many clients set a value and then its expiry, and never change either.
+        let is_renewal = stored.expires_at.is_some() && expires_at.is_some();
+        let content = match stored.kind == Kind::String && is_renewal && self.may_page_renewed(stored.bytes()) {
+            true => self.page(&key, Head::default(), &stored.text())?,
+            false => stored,
+        };
+        self.store_content(key, Some(content.renewed(expires_at)));
         Ok(())
     }
 
-    fn may_page(&self, value: &[u8]) -> bool {
-        value.len() > PART_BYTES && self.trees.writing == Writing::Patches && !value.starts_with(COUNTER_MAGIC)
+    /// Whether a new value takes over the pages of the old one, because its expiry will probably be renewed too.
+    pub(super) fn keeps_pages(&self, old: &Content, new: &Held) -> bool {
+        let is_expiring_string = new.kind == Kind::String && new.expires_at.is_some_and(|at| at > self.now);
+        old.is_renewed && old.is_paged() && is_expiring_string && self.may_page_renewed(new.value.len())
+    }
+
+    /// Stores a string in the pages of an `old` one.
+    pub(super) fn replace_pages(&mut self, key: Vec<u8>, old: &Content, new: &Held) -> Result<()> {
+        let head = old.to_collection().ok_or_else(damaged_head)?.head.clone();
+        let mut content = self.atomically(|draft| draft.page(&key, head, &new.value))?;
+        content.expires_at = new.expires_at;
+
+        self.request.has_stored_pages = true;
+        self.store_content(key, Some(content));
+        Ok(())
+    }
+
+    /// Writes a whole string to the pages of a head. Returns the content for its key, without an expiry.
+    fn page(&mut self, key: &[u8], mut head: Head, value: &[u8]) -> Result<Content> {
+        self.request.has_paged_string = true;
+        head.string_length.get_or_insert(0);
+        parts::replace(self, key, &mut head, value)?;
+        Ok(Content::of_head(Kind::List, head, Pace::default(), None))
+    }
+
+    fn may_page_renewed(&self, length: usize) -> bool {
+        length > MAX_RENEWED_RECORD_BYTES && self.trees.writing == Writing::Patches
+    }
+
+    fn may_page_changed(&self, length: usize) -> bool {
+        length > PART_BYTES && self.trees.writing == Writing::Patches
     }
 }
 
@@ -93,13 +110,15 @@ impl Draft<'_> {
 pub struct OpenString<'a, 's> {
     draft: &'a mut Draft<'s>,
     key: Vec<u8>,
+    /// `None` if the key is missing.
+    stored: Option<Content>,
     form: Form,
-    expires_at: Option<u64>,
-    exists: bool,
 }
 
 enum Form {
-    Whole(Vec<u8>),
+    /// The stored record has the bytes.
+    Unchanged,
+    Changed(Vec<u8>),
     Paged(Head),
 }
 
@@ -109,39 +128,33 @@ impl<'a, 's> OpenString<'a, 's> {
     /// # Errors
     /// [`Error::WrongType`], and the errors of the [`Source`](super::Source).
     pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
-        let stored = draft.stored(key)?;
-        Self::of(draft, key.to_vec(), stored)
-    }
-
-    fn of(draft: &'a mut Draft<'s>, key: Vec<u8>, stored: Option<Held>) -> Result<Self> {
-        let exists = stored.is_some();
-        let expires_at = stored.as_ref().and_then(|held| held.expires_at);
-        let form = match stored {
-            None => Form::Whole(Vec::new()),
-            Some(held) if held.kind == Kind::String => Form::Whole(held.value),
-            Some(held) if held.is_paged() => Form::Paged(parse_head(&held.value)?),
-            Some(_) => return Err(Error::WrongType),
+        let stored = draft.content(key)?;
+        let form = match &stored {
+            Some(head) if head.is_paged() => Form::Paged(head.to_collection().ok_or_else(damaged_head)?.head.clone()),
+            Some(other) if other.kind != Kind::String => return Err(Error::WrongType),
+            _ => Form::Unchanged,
         };
-        Ok(Self { draft, key, form, expires_at, exists })
+        Ok(Self { draft, key: key.to_vec(), stored, form })
     }
 
     /// Whether the key existed when it was opened.
     #[must_use]
     pub fn exists(&self) -> bool {
-        self.exists
+        self.stored.is_some()
     }
 
     /// When the key expires.
     #[must_use]
     pub fn expires_at(&self) -> Option<u64> {
-        self.expires_at
+        self.stored.as_ref()?.expires_at
     }
 
     /// The number of bytes.
     #[must_use]
     pub fn length(&self) -> usize {
         match &self.form {
-            Form::Whole(value) => value.len(),
+            Form::Unchanged => self.stored.as_ref().map_or(0, Content::bytes),
+            Form::Changed(value) => value.len(),
             Form::Paged(head) => head.string_length.unwrap_or(0),
         }
     }
@@ -154,9 +167,36 @@ impl<'a, 's> OpenString<'a, 's> {
         let end = range.end.min(self.length());
         let range = range.start.min(end)..end;
         match &self.form {
-            Form::Whole(value) => Ok(value[range].to_vec()),
+            Form::Unchanged => Ok(self.stored.as_ref().map_or_else(Vec::new, |stored| stored.text()[range].to_vec())),
+            Form::Changed(value) => Ok(value[range].to_vec()),
             Form::Paged(head) => parts::read(self.draft, &self.key, head, range),
         }
+    }
+
+    /// Whether the key exists, and has this value. A string of another length is not read.
+    ///
+    /// # Errors
+    /// As [`Draft::get`].
+    pub fn equals(&mut self, value: &[u8]) -> Result<bool> {
+        Ok(self.exists() && self.length() == value.len() && self.read(0..value.len())? == value)
+    }
+
+    /// A number that depends only on the bytes of the string, which must not have been written since it was opened. A
+    /// hot key keeps the number until it changes, so all callers must `compute` the same.
+    ///
+    /// # Errors
+    /// The error of `compute`.
+    pub fn summary<E>(
+        &mut self,
+        compute: impl FnOnce(&mut Self) -> std::result::Result<i64, E>,
+    ) -> std::result::Result<i64, E> {
+        let stored = self.stored.clone();
+        let place = stored.as_ref().and_then(Content::summary);
+        if let Some(known) = place.and_then(|place| place.get()) {
+            return Ok(*known);
+        }
+        let number = compute(self)?;
+        Ok(place.map_or(number, |place| *place.get_or_init(|| number)))
     }
 
     /// Overwrites the bytes from an offset on, and pads the string with zeros up to there. Call [`save`](Self::save)
@@ -169,55 +209,44 @@ impl<'a, 's> OpenString<'a, 's> {
         check(Measure::Value, end.max(self.length()), self.draft.limits.value_bytes)?;
 
         match &mut self.form {
-            Form::Whole(value) => {
-                parts::overwrite(value, offset, bytes);
-                Ok(())
+            Form::Unchanged => {
+                let mut value = self.read(0..usize::MAX)?;
+                parts::overwrite(&mut value, offset, bytes);
+                self.form = Form::Changed(value);
             }
+            Form::Changed(value) => parts::overwrite(value, offset, bytes),
             Form::Paged(head) => {
                 self.draft.request.has_paged_string = true;
-                parts::write(self.draft, &self.key, head, offset, bytes)
+                parts::write(self.draft, &self.key, head, offset, bytes)?;
             }
         }
+        Ok(())
     }
 
-    /// Stores the changed string. The caller checks the length of the key, and the [size](Draft::check_size) of the draft.
+    /// Stores the written string. The caller checks the length of the key, and the [size](Draft::check_size) of the draft.
     ///
     /// # Errors
     /// As [`write`](Self::write).
     pub fn save(self) -> Result<()> {
-        let Self { draft, key, form, expires_at, .. } = self;
-        let head = match form {
-            Form::Paged(head) => head,
-            Form::Whole(value) if draft.may_page(&value) => {
-                let mut head = Head { string_length: Some(0), ..Head::default() };
-                draft.request.has_paged_string = true;
-                parts::write(draft, &key, &mut head, 0, &value)?;
-                head
-            }
-            Form::Whole(value) => {
-                draft.store(key, Some(Held::new(value, expires_at)));
-                return Ok(());
-            }
+        let expires_at = self.expires_at();
+        let Self { draft, key, form, .. } = self;
+        let mut content = match form {
+            Form::Unchanged => return Ok(()),
+            Form::Changed(value) if draft.may_page_changed(value.len()) => draft.page(&key, Head::default(), &value)?,
+            Form::Changed(value) => Held::new(value, None).into(),
+            Form::Paged(head) => Content::of_head(Kind::List, head, Pace::default(), None),
         };
-        draft.store(key, Some(Held::of_kind(Kind::List, head.to_text(), expires_at)));
+        content.expires_at = expires_at;
+        draft.store_content(key, Some(content));
         Ok(())
     }
 
-    /// Stores the string with another expiry. A time in the past removes the key.
+    /// Stores the unwritten string with another expiry. A time in the past removes the key.
     ///
     /// # Errors
     /// As [`write`](Self::write).
     pub fn set_expiry(self, expires_at: Option<u64>) -> Result<()> {
-        if expires_at.is_some_and(|at| at <= self.draft.now) {
-            return self.draft.remove(&self.key).map(drop);
-        }
-        match self.form {
-            // Many clients set a value and then its expiry, and never change either.
-            Form::Whole(value) if self.expires_at.is_none() => {
-                self.draft.store(self.key, Some(Held::new(value, expires_at)));
-                Ok(())
-            }
-            _ => Self { expires_at, ..self }.save(),
-        }
+        let Self { draft, key, stored, .. } = self;
+        stored.map_or(Ok(()), |stored| draft.set_expiry(key, stored, expires_at))
     }
 }

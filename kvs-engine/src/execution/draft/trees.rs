@@ -95,7 +95,9 @@ impl Trees {
         let chain = cached.journal().chain(page).cloned();
         drop(cached);
         crate::system::deadline::check()?;
-        let Some(mut text) = source.read(&page_key(id, page), true)?.map(|held| held.value) else { return Ok(None) };
+        let Some(mut text) = source.read(&page_key(id, page), true)?.map(|image| image.into_held().value) else {
+            return Ok(None);
+        };
         if chain.is_some_and(|chain| chain.apply(&mut text).is_none()) {
             return Err(damaged(id, &format!("page {page} does not match its patches")).into());
         }
@@ -127,7 +129,7 @@ fn load(source: &mut dyn Source, cache: &NodeCache, id: u128, numbers: Range<u64
         let keys: Vec<_> = (first..numbers.end.min(first + READ_AHEAD_RECORDS)).map(|it| journal_key(id, it)).collect();
         (cache.read_ahead)(&keys);
         for (key, number) in keys.iter().zip(first..) {
-            let added = source.read(key, true)?.and_then(|record| journal.push(&record.value));
+            let added = source.read(key, true)?.and_then(|record| journal.push(&record.text()));
             added.ok_or_else(|| damaged(id, &format!("record {number} of the journal is missing or damaged")))?;
         }
     }

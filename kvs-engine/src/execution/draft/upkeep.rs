@@ -5,38 +5,36 @@
 //! and writes need no code for it.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
-use super::changes::Changes;
-use super::content::{Collection, Content};
+use super::changes::{Changed, Changes};
+use super::content::Content;
 
 /// The head after the last upkeep of each key that had no other change before.
 #[derive(Default)]
-pub(super) struct Upkeep(BTreeMap<Vec<u8>, Rc<Collection>>);
+pub(super) struct Upkeep(BTreeMap<Vec<u8>, Content>);
 
 impl Upkeep {
-    /// Whether a key has a change other than upkeep.
-    pub(super) fn is_written(&self, changes: &Changes, key: &[u8]) -> bool {
-        match (changes.get(key), self.0.get(key)) {
-            (None, _) => false,
-            (Some(Some(Content::Collection(present))), Some(recorded)) => !Rc::ptr_eq(present, recorded),
-            (Some(_), _) => true,
-        }
+    /// Whether a key has had only upkeep, if it has this content now.
+    #[inline]
+    pub(super) fn has_made(&self, key: &[u8], content: Option<&Content>) -> bool {
+        let Some((recorded, present)) = self.0.get(key).zip(content) else { return false };
+        recorded.shares_value_with(present) && recorded.expires_at == present.expires_at
     }
 
     /// Records that the last change of a key is upkeep. The key must not have been written before.
     pub(super) fn record(&mut self, changes: &Changes, key: &[u8]) {
-        if let Some(Some(Content::Collection(head))) = changes.get(key) {
-            self.0.insert(key.to_vec(), Rc::clone(head));
+        if let Some(Some(head)) = changes.get(key) {
+            self.0.insert(key.to_vec(), head.clone());
         }
     }
 
-    /// The changed keys that have had only upkeep, in ascending order.
+    /// The changed keys that have had only upkeep.
     #[inline]
     pub(super) fn keys(&self, changes: &Changes) -> Vec<Vec<u8>> {
         if self.0.is_empty() {
             return Vec::new();
         }
-        self.0.keys().filter(|key| changes.get(key).is_some() && !self.is_written(changes, key)).cloned().collect()
+        let is_upkeep = |changed: &Changed<'_>| self.has_made(changed.key, changed.content);
+        changes.all().filter(is_upkeep).map(|changed| changed.key.to_vec()).collect()
     }
 }

@@ -10,7 +10,7 @@ pub enum Event {
         /// The stored key.
         key: Vec<u8>,
         /// `None` if the key was removed. A collection has no value here. A string is still
-        /// [paged](Held::is_paged) unless the feed [wants its value](super::Feed::wants_values).
+        /// [paged](Held::is_paged) unless its key is [watched](super::Watches).
         held: Option<Held>,
         /// Whether the request found the key expired.
         has_expired: bool,

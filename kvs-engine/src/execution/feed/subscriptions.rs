@@ -1,8 +1,11 @@
-//! Defines `Subscriptions`, in which the members of a group tell each other which keyspace notifications are wanted.
+//! Defines `Subscriptions`, in which the members of a group tell each other which keyspace notifications are wanted,
+//! and which prefixes are watched.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+
+use crate::interface::text::Key;
 
 /// What a member reports in each probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,12 +19,15 @@ pub struct Subscriptions {
     /// adopt the highest version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notifications: Option<(u64, String)>,
+    /// The prefixes of the running watches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) watched: Vec<Key>,
 }
 
 impl Subscriptions {
     /// Whether the server has nothing to report.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.patterns.is_empty() && self.notifications.is_none()
+        self.patterns.is_empty() && self.notifications.is_none() && self.watched.is_empty()
     }
 }

@@ -1,72 +1,87 @@
 //! Gives watchers the values of [paged strings](crate::pages::head::paged_string), whose changes have only a head.
 //!
-//! A single server joins each value during the round. A member joins it after the entry, from its store. So an entry
-//! can have only one value of each such key, and a request that makes a second value waits for the next round. In a group
-//! without watchers, the second event replaces the first one instead.
+//! A single server joins each watched value during the round. A member joins it after the entry, from its store, and the
+//! history of a key finds it in the archived entry. So an entry can have only one value of each such key. A value is
+//! *pinned* if it is watched, if a request has stored it whole, or if its event reports an expiry. A request that replaces
+//! a pinned value waits for the next round. The event of any other value is replaced by the next one.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 
-use crate::execution::draft::{Content, ContentChange, Draft};
-use crate::execution::feed::HISTORY_BYTES;
+use super::history::{History, KeyStep};
+use crate::execution::draft::{Changed, Content, Draft, Slot};
+use crate::execution::feed::{HISTORY_BYTES, WatchedKeys};
 
-/// The paged strings that a round has changed.
+/// Who reads the events of a round.
+#[derive(Clone, Copy)]
+pub struct Watchers<'a> {
+    /// Whether the changes become one entry of a group's log.
+    pub are_of_group: bool,
+    /// The round calls this only if it has changed a paged string.
+    pub keys: &'a dyn Fn() -> WatchedKeys,
+}
+
+/// The rules for the paged strings of one round.
 pub(super) struct PagedStrings<'a> {
-    /// Computes `may_have_watchers`; `None` on a single server.
-    ask_group: Option<&'a dyn Fn() -> bool>,
-    may_have_watchers: OnceCell<bool>,
-    /// In a group, the last head of each key.
-    heads: BTreeMap<Vec<u8>, Vec<u8>>,
+    watchers: Watchers<'a>,
+    watched: OnceCell<WatchedKeys>,
+    /// The keys of the last request whose values a single server must join.
+    unjoined: Vec<(Slot, Vec<u8>)>,
 }
 
 impl<'a> PagedStrings<'a> {
-    pub(super) fn of(draft: &Draft<'a>) -> Self {
-        Self { ask_group: draft.group_may_have_watchers, may_have_watchers: OnceCell::new(), heads: BTreeMap::new() }
+    pub(super) const fn new(watchers: Watchers<'a>) -> Self {
+        Self { watchers, watched: OnceCell::new(), unjoined: Vec::new() }
     }
 
-    /// Whether the next event of one of these strings may replace its last one.
-    pub(super) fn may_merge(&self) -> bool {
-        let Some(ask_group) = self.ask_group.filter(|_| !self.heads.is_empty()) else { return false };
-        !self.may_have_watchers.get_or_init(ask_group)
+    /// Whether one of the changes would replace a value that the entry must keep.
+    #[inline]
+    pub(super) fn need_next_round(&self, history: &History, changes: &[Changed<'_>]) -> bool {
+        let replaces_value = |changed: &Changed<'_>| {
+            let Some(last) = last_paged_change(history, changed.slot) else { return false };
+            match changed.content {
+                Some(new) if new.is_paged() => last.is_pinned && !has_value_of(last, new),
+                _ => true,
+            }
+        };
+        self.watchers.are_of_group && changes.iter().any(replaces_value)
     }
 
-    /// Whether one of these strings gets more than another expiry. With `merges`, only the end of its pages counts.
-    pub(super) fn are_replaced_by(&self, changes: &[ContentChange], merges: bool) -> bool {
-        let keeps =
-            |content: &Content, head: &Vec<u8>| content.is_paged() && (merges || content.to_held(true).value == *head);
-        changes.iter().any(|(key, content)| {
-            self.heads.get(key).is_some_and(|head| !content.as_ref().is_some_and(|content| keeps(content, head)))
-        })
-    }
-
-    /// Takes the changes of a request. A single server joins their values, if its watchers need them.
-    pub(super) fn add(&mut self, draft: &mut Draft<'_>, changes: &mut [ContentChange]) {
-        if self.ask_group.is_some() {
-            self.record_heads(changes);
-        } else if draft.joins_events {
-            join_strings(draft, changes);
+    /// Prepares the history for the change of a paged string. Returns whether its value is pinned.
+    pub(super) fn prepare(&mut self, history: &mut History, changed: Changed<'_>, must_stay: bool) -> bool {
+        let is_watched = self.watched.get_or_init(self.watchers.keys).contains(changed.key);
+        if !self.watchers.are_of_group {
+            self.unjoined.extend(is_watched.then(|| (changed.slot, changed.key.to_vec())));
+            return false;
         }
+
+        match last_paged_change(history, changed.slot) {
+            // Only the expiry differs.
+            Some(last) if last.is_pinned => return true,
+            Some(_) => drop(history.take_last_change(changed.slot)),
+            None => {}
+        }
+        is_watched || must_stay
     }
 
-    fn record_heads(&mut self, changes: &[ContentChange]) {
-        for (key, content) in changes {
-            if let Some(head) = content.as_ref().filter(|content| content.is_paged()) {
-                self.heads.insert(key.clone(), head.to_held(true).value);
+    /// Replaces the heads of the last request by their values, as far as the history of watchers can hold them.
+    #[inline]
+    pub(super) fn join(&mut self, history: &mut History, draft: &mut Draft<'_>) {
+        let mut joined_bytes = 0;
+        for (slot, key) in self.unjoined.drain(..) {
+            if joined_bytes < HISTORY_BYTES
+                && let Some(string) = draft.get_between_requests(&key)
+            {
+                joined_bytes += string.value.len();
+                history.amend(slot, string.into());
             }
         }
     }
 }
 
-/// Replaces the heads of paged strings by their values, as far as the history of watchers can hold them.
-fn join_strings(draft: &mut Draft<'_>, changes: &mut [ContentChange]) {
-    let mut joined_bytes = 0;
-    for (key, content) in changes {
-        if content.as_ref().is_some_and(Content::is_paged)
-            && joined_bytes < HISTORY_BYTES
-            && let Some(string) = draft.get_between_requests(key)
-        {
-            joined_bytes += string.value.len();
-            *content = Some(string.into());
-        }
-    }
+fn last_paged_change(history: &History, slot: Slot) -> Option<&KeyStep> {
+    history.last_change(slot).filter(|last| last.content.as_ref().is_some_and(Content::is_paged))
+}
+
+fn has_value_of(last: &KeyStep, new: &Content) -> bool {
+    last.content.as_ref().is_some_and(|old| old.shares_value_with(new))
 }

@@ -3,9 +3,9 @@
 //! Invariant: the round equals that of [`Round::run`]. A round with any set that a draft would treat specially, or would
 //! refuse, is left to a draft.
 
-use super::{Admission, History, MAX_BYTES, Ran, Round, Step, Work};
+use super::{Admission, History, KeyStep, MAX_BYTES, Ran, Round, Step, Work};
 use crate::error::Result;
-use crate::execution::draft::{CacheUpdate, Change, Held, Source};
+use crate::execution::draft::{CacheUpdate, Changed, Content, ContentChange, Held, Source};
 use crate::execution::flushes::DraftFlushes;
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::execution::write_counts::WrittenDatabases;
@@ -25,7 +25,7 @@ impl Round {
         admit: impl Fn(&Admission<'_>) -> Result<()>,
     ) -> Option<Self> {
         let count = works.clone().try_fold(0, |count, work| as_set(work).map(|_| count + 1))?;
-        let mut history = History { steps: Vec::with_capacity(count), ..History::default() };
+        let mut history = History::with_capacity(count);
         let mut changes = Vec::with_capacity(count);
         let mut written = WrittenDatabases::default();
 
@@ -33,14 +33,13 @@ impl Round {
             if is_internal(key) || stamps.is_watched(key) || !replaces_only_string(source, key, now) {
                 return None;
             }
-            let held = Held::new(value.to_vec(), None);
-            let change = [(key.to_vec(), Some(held.clone().into()))];
-            admit(&Admission::new(true, None, &change)).ok()?;
+            let content = Content::from(Held::new(value.to_vec(), None));
+            admit(&Admission::new(true, None, &[Changed { slot: 0, key, content: Some(&content) }])).ok()?;
 
-            let [(key, content)] = change;
-            written.add(&key);
-            changes.push((key.clone(), Some(held)));
-            history.push(Step::Change { key, content, has_expired: false });
+            written.add(key);
+            changes.push((key.to_vec(), Some(content.clone())));
+            let change = KeyStep { key: key.to_vec(), content: Some(content), has_expired: false, is_pinned: false };
+            history.push(Step::Change(change));
             if history.bytes >= MAX_BYTES {
                 break;
             }
@@ -70,13 +69,13 @@ fn as_set(work: &Work) -> Option<(&[u8], &[u8])> {
 
 /// Whether a set leaves no pages behind, and reports no expiry. Like a draft, it reads the key only if it must.
 fn replaces_only_string(source: &mut dyn Source, key: &[u8], now: u64) -> bool {
-    let is_live_string = |old: Held| old.kind == Kind::String && !old.is_expired(now);
+    let is_live_string = |old: Content| old.kind == Kind::String && !old.is_expired(now);
     !source.may_have_collections()
         || deadline::check().and_then(|()| source.read(key, false)).is_ok_and(|old| old.is_none_or(is_live_string))
 }
 
 /// The last change of each key, in ascending key order.
-fn last_of_each_key(mut changes: Vec<Change>) -> Vec<Change> {
+fn last_of_each_key(mut changes: Vec<ContentChange>) -> Vec<ContentChange> {
     changes.reverse();
     changes.sort_by(|(one, _), (other, _)| one.cmp(other));
     changes.dedup_by(|older, newer| older.0 == newer.0);
@@ -90,6 +89,8 @@ mod tests {
     use super::*;
     use crate::error::Error;
     use crate::execution::draft::Draft;
+    use crate::execution::feed::WatchedKeys;
+    use crate::execution::round::Watchers;
     use crate::interface::limits::Limits;
 
     const NOW: u64 = 5;
@@ -119,7 +120,9 @@ mod tests {
             let works: Vec<Work> =
                 keys.into_iter().zip(b'0'..).map(|(key, byte)| set(key, vec![byte; bytes])).collect();
             let direct = Round::of_sets(&mut stored, &Stamps::default(), NOW, works.iter(), admit).unwrap();
-            let on_draft = Round::run(Draft::new(&mut stored, Limits::default(), NOW), &works, admit, |_| false);
+            let watchers = Watchers { are_of_group: true, keys: &WatchedKeys::default };
+            let on_draft =
+                Round::run(Draft::new(&mut stored, Limits::default(), NOW), watchers, &works, admit, |_| false);
 
             let [direct, on_draft] = [direct, on_draft]
                 .map(|round| (format!("{:?}", round.ran), round.changes, Vec::from_iter(round.history.into_events())));

@@ -12,6 +12,7 @@
 //! entries are sorted, a search for a missing key ends early, and a table grows in one pass from front to back.
 
 use super::key_hash::KeyHash;
+use super::residents::Residents;
 use crate::kvs::location::Location;
 use crate::system::prefetch::Span;
 
@@ -42,6 +43,7 @@ pub(crate) struct Shard {
     /// Hashes of removed entries since the last call of [`take_removed`](Self::take_removed). The list is `None` before
     /// the first call, and after it has overflowed.
     removed: Option<Vec<u32>>,
+    pub(crate) residents: Residents,
 }
 
 impl Shard {
@@ -102,7 +104,7 @@ impl Shard {
     /// entries. The exception is the end of the shard: there the result may be shorter, and the returned hash is
     /// `None`.
     pub(crate) fn slice(&self, from: u32, least: usize) -> (Vec<(u32, Location)>, Option<u32>) {
-        let mut entries: Vec<(u32, Location)> = Vec::new();
+        let mut entries: Vec<(u32, Location)> = Vec::with_capacity(least);
         for (bits, place) in self.entries_from(from) {
             if entries.len() >= least.max(1) && entries.last().is_some_and(|(last, _)| *last != bits) {
                 return (entries, Some(bits));
@@ -197,7 +199,8 @@ impl Shard {
             return;
         }
         let kept: Vec<_> = self.entries_from(0).filter(|(_, place)| keep(*place)).collect();
-        *self = Self { removed_at: self.removed_at, ..Self::from_sorted(kept.into_iter(), 0) };
+        let residents = std::mem::take(&mut self.residents);
+        *self = Self { removed_at: self.removed_at, residents, ..Self::from_sorted(kept.into_iter(), 0) };
     }
 
     fn slot_of(&self, hash: KeyHash, place: Location) -> Option<usize> {
@@ -249,7 +252,8 @@ impl Shard {
     fn grow(&mut self) {
         let homes = (self.homes * 9 / 8).max(self.homes + MIN_HOMES);
         let (removed_at, removed) = (self.removed_at, self.removed.take());
-        *self = Self { removed_at, removed, ..Self::with_homes(homes, self.entries_from(0)) };
+        let residents = std::mem::take(&mut self.residents);
+        *self = Self { removed_at, removed, residents, ..Self::with_homes(homes, self.entries_from(0)) };
     }
 }
 

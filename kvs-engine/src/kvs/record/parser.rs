@@ -199,8 +199,16 @@ impl<'a> Element<'a> {
     /// See [`Held::is_paged`](crate::Held::is_paged). Such a head needs neither escapes nor base64.
     #[inline]
     pub(crate) fn is_paged(&self) -> bool {
-        self.kind == Kind::List
-            && matches!(self.value, Some(Text::Plain(raw) | Text::Unsearched(raw)) if paged_length(self.kind, raw).is_some())
+        self.paged_length().is_some()
+    }
+
+    /// The length of a [paged](Self::is_paged) string.
+    #[inline]
+    pub(crate) fn paged_length(&self) -> Option<usize> {
+        match self.value {
+            Some(Text::Plain(raw) | Text::Unsearched(raw)) => paged_length(self.kind, raw),
+            _ => None,
+        }
     }
 
     /// The type that clients see.

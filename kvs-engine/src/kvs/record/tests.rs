@@ -56,7 +56,7 @@ fn invalid_records_are_refused() {
 #[test]
 fn the_type_comes_before_the_expiry_and_survives_a_compaction() {
     for (kind, expires_at) in Kind::ALL[1..].iter().flat_map(|kind| [(*kind, None), (*kind, Some(7))]) {
-        let record = encode(Write { key: b"k", value: Some(b"v"), expires_at, kind });
+        let record = encode(Write { key: b"k", value: Some(b"v"), expires_at, kind, content: None });
         assert!(record.starts_with(format!(r#"{{"set":{{"type":"{}","#, kind.name()).as_bytes()));
         let element = last_element(&record, b"k").unwrap().unwrap();
         assert_eq!((element.kind, element.expires_at, &*element.shortest()), (kind, expires_at, &record[..]));

@@ -95,7 +95,7 @@ fn is_marked(core: &Core, id: Option<u128>) -> Result<bool> {
 }
 
 fn read(core: &Core, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-    core.reader.find(core.reader.index.hash(key), key, wants_value).map(|found| found.held)
+    core.reader.read_record(key, wants_value)
 }
 
 /// Calls `visit` with each key in these spaces of the index, and with its type.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use siphasher::sip::SipHasher13;
 
 use crate::error::{Error, Result};
-use crate::execution::draft::{Draft, Held};
+use crate::execution::draft::{Content, Draft, Held};
 use crate::pages::head::entry::{Child, Item};
 use crate::pages::head::node::Node;
 use crate::pages::head::{Head, damaged, page_key, trash_record};
@@ -28,6 +28,8 @@ pub(crate) struct Pages<'a, 's> {
     is_trash: bool,
     /// Whether the pages belong to a paged string.
     pub(super) is_string: bool,
+    /// Whether a root leaf belongs in a page, where its changes can have a journal.
+    pub(crate) is_busy: bool,
 }
 
 impl<'a, 's> Pages<'a, 's> {
@@ -37,7 +39,7 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     pub(crate) fn of_trash(draft: &'a mut Draft<'s>, record: &Head) -> Self {
-        Self { draft, id: record.id, next_page: record.next_page, is_trash: true, is_string: false }
+        Self { draft, id: record.id, next_page: record.next_page, is_trash: true, is_string: false, is_busy: false }
     }
 
     /// Records a change in the head. With nodes in pages, its revision becomes a random number of 17 digits. So a cache
@@ -113,14 +115,15 @@ impl<'a, 's> Pages<'a, 's> {
     pub(crate) fn load<'b>(&mut self, item: Option<Item<'b>>) -> Result<Cow<'b, [u8]>> {
         match item.ok_or_else(|| self.damaged("an element is incomplete"))? {
             Item::Inline(bytes) => Ok(Cow::Borrowed(bytes)),
-            Item::Long { length, page, .. } => self.load_long(length, page).map(Cow::Owned),
+            Item::Long { length, page, .. } => Ok(Cow::Owned(self.load_long(length, page)?.into_held().value)),
         }
     }
 
-    fn load_long(&mut self, length: u64, page: u64) -> Result<Vec<u8>> {
-        let bytes = self.read(page)?;
-        if bytes.len() as u64 == length || self.is_trash {
-            Ok(bytes)
+    /// The page of a long item, without a copy of its bytes.
+    pub(crate) fn load_long(&mut self, length: u64, page: u64) -> Result<Content> {
+        let content = self.read(page)?;
+        if content.bytes() as u64 == length || self.is_trash {
+            Ok(content)
         } else {
             Err(self.damaged_page(page, "has the wrong length"))
         }
@@ -164,9 +167,9 @@ impl<'a, 's> Pages<'a, 's> {
         page_key(self.id, page)
     }
 
-    pub(crate) fn read(&mut self, page: u64) -> Result<Vec<u8>> {
-        let held = if page < self.next_page { self.draft.stored(&self.key(page))? } else { None };
-        held.map(|held| held.value).ok_or_else(|| self.damaged_page(page, "is missing"))
+    pub(crate) fn read(&mut self, page: u64) -> Result<Content> {
+        let content = if page < self.next_page { self.draft.content(&self.key(page))? } else { None };
+        content.ok_or_else(|| self.damaged_page(page, "is missing"))
     }
 
     pub(crate) fn damaged(&self, reason: &str) -> Error {
