@@ -193,11 +193,7 @@ impl Command {
     /// The type of the keys for which a blocking command waits.
     #[must_use]
     pub fn awaited_kind(&self) -> Kind {
-        match self.row.awaited {
-            Some(Awaited::Stream | Awaited::Group) => Kind::Stream,
-            Some(Awaited::SortedSet) => Kind::SortedSet,
-            Some(Awaited::List) | None => Kind::List,
-        }
+        self.row.awaited.map_or(Kind::List, Awaited::kind)
     }
 
     /// For `XREADGROUP`: the name of the group.

@@ -1,5 +1,6 @@
 //! Defines `Row`, which holds everything that the server knows about a command, and the functions that declare rows.
 
+use kvs_engine::Kind;
 use kvs_protocol::names::Role;
 use strum::IntoStaticStr;
 
@@ -48,6 +49,8 @@ pub struct Row {
     pub(crate) has_open_reply: bool,
     /// `None` unless the function can return `Value::Blocked`.
     pub(crate) awaited: Option<Awaited>,
+    /// What the command adds to its first key, if blocked clients wait for that.
+    pub(crate) added: Option<Awaited>,
     /// `None` unless the command runs a script or a function.
     pub(crate) script: Option<ScriptName>,
     /// Whether Redis lets scripts call the command, although this server does not.
@@ -89,6 +92,16 @@ pub(crate) enum Awaited {
     Stream,
     /// The entries of a stream that a consumer group has not delivered yet.
     Group,
+}
+
+impl Awaited {
+    pub(crate) const fn kind(self) -> Kind {
+        match self {
+            Self::List => Kind::List,
+            Self::SortedSet => Kind::SortedSet,
+            Self::Stream | Self::Group => Kind::Stream,
+        }
+    }
 }
 
 /// How the first argument of a command names its script.
@@ -351,6 +364,7 @@ impl Row {
             is_per_key: false,
             has_open_reply: !only_adds,
             awaited: None,
+            added: None,
             script: None,
             is_in_scripts_of_redis: false,
             queue_use: None,
@@ -405,6 +419,10 @@ impl Row {
 
     pub(crate) const fn blocks(self, awaited: Awaited) -> Self {
         Self { awaited: Some(awaited), ..self }
+    }
+
+    pub(crate) const fn adds_to(self, awaited: Awaited) -> Self {
+        Self { added: Some(awaited), ..self }
     }
 
     /// Declares a command whose script is followed by `numkeys [key]...`.

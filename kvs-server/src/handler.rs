@@ -460,6 +460,7 @@ impl Handler {
             let bytes = self.admission(responses).reply_bytes(&request, has_open_reply);
             expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
+            waiting.waiters.expect_push(&request);
         }
         let mut watch = None;
         let mut attempt = None;

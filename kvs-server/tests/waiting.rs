@@ -270,3 +270,22 @@ fn string_requests_explain_a_collection_and_its_pages_are_swept() {
     ask(&mut client, "DEL list");
     until("the pages are freed", || (live_bytes() < 1_000.0).then_some(()));
 }
+
+#[test]
+fn a_blocked_pop_shares_the_fsync_of_its_push() {
+    const JOBS: u32 = 20;
+    let (server, mut producer, _directory) = start(&[]);
+
+    for (pop, push) in [("BRPOP queue:mail 0", "LPUSH queue:mail job"), ("BZPOPMIN due 0", "ZADD due 1 job")] {
+        let mut fsyncs = 0.0;
+        for _ in 0..JOBS {
+            let mut worker = block(&server, pop);
+            let before = server.metric("kvs_wal_fsyncs_total");
+            assert_eq!(ask(&mut producer, push), Reply::Number(1));
+            assert!(matches!(worker.reply(), Some(Reply::Array(taken)) if taken[1] == bulk("job")));
+            fsyncs += server.metric("kvs_wal_fsyncs_total") - before;
+        }
+        // On a busy machine, a pop may come too late.
+        assert!(fsyncs < f64::from(2 * JOBS - 2), "{pop}: {fsyncs} fsyncs");
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use kvs_engine::Kind;
 use kvs_engine::database::split;
 use kvs_protocol::Verb;
 use kvs_protocol::names::Role;
@@ -165,6 +166,14 @@ impl Request {
     #[inline]
     pub fn administrative_commands(&self) -> impl Iterator<Item = &'static str> {
         self.commands().iter().filter(|command| command.row.is_audited).map(|command| command.row.name)
+    }
+
+    /// The stored keys to which the request adds elements that blocked clients can take.
+    pub fn awaited_keys(&self) -> impl Iterator<Item = (Cow<'_, [u8]>, Kind)> {
+        self.commands().iter().filter_map(|command| {
+            let kind = command.row.added?.kind();
+            Some((command.keys().next()?, kind))
+        })
     }
 
     /// The command, if its result may be a [`Wait`](crate::Wait).

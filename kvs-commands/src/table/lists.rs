@@ -6,7 +6,7 @@ use kvs_engine::collection::List;
 use super::collections::{end, end_ranks, ranks, reversed_if};
 use crate::args::{Args, ONE_KEY};
 use crate::draft::Draft;
-use crate::row::{FINISH, QueueUse, READ, REMOVE, Row, WRITE, row};
+use crate::row::{Awaited, FINISH, QueueUse, READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
 pub(super) const LEFT: bool = false;
@@ -15,9 +15,9 @@ pub(super) const RIGHT: bool = true;
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("lpush key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 0),
-        "Adds elements on the left.").event(b'l', "lpush").queue(QueueUse::Push),
+        "Adds elements on the left.").event(b'l', "lpush").queue(QueueUse::Push).adds_to(Awaited::List),
     row("rpush key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 0),
-        "Adds elements on the right.").event(b'l', "rpush").queue(QueueUse::Push),
+        "Adds elements on the right.").event(b'l', "rpush").queue(QueueUse::Push).adds_to(Awaited::List),
     row("lpushx key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 1),
         "LPUSH to an existing list.").event(b'l', "lpush"),
     row("rpushx key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 1),

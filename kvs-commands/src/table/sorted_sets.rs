@@ -19,7 +19,7 @@ const MAX: bool = true;
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("zadd key [NX | XX] [GT | LT] [CH] [INCR] (score member)...", -4, WRITE, ONE_KEY, zadd,
-        "Adds members, or changes their scores.").event(b'z', "zadd"),
+        "Adds members, or changes their scores.").event(b'z', "zadd").adds_to(Awaited::SortedSet),
     row("zincrby key number member", 4, WRITE, ONE_KEY, zadd, "Adds to the score of a member.").event(b'z', "zincr"),
     row("zrem key member...", -3, CLAIM, ONE_KEY, zrem, "Removes members; returns how many existed.")
         .event(b'z', "zrem"),

@@ -21,7 +21,7 @@ const APPROXIMATE_EXCESS: u64 = 100;
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("xadd key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] (* | id) (field value)...",
-        -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
+        -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id.").adds_to(Awaited::Stream),
     row("xtrim key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]", -4, REMOVE, ONE_KEY, xtrim,
         "Removes the oldest entries."),
     row("xdel key id...", -3, FINISH, ONE_KEY, xdel, "Removes entries; returns how many existed."),

@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::task::AtomicWaker;
+use kvs_commands::Request;
 use kvs_engine::Kind;
 use kvs_engine::feed::Feed;
 
@@ -28,6 +29,8 @@ const YIELD_TIME: Duration = Duration::from_millis(25);
 pub(crate) struct Waiters {
     /// The number of the latest ticket. It serves as the clock.
     tickets: AtomicU64,
+    /// The number of waiters.
+    count: AtomicUsize,
     /// The number of waiters for streams. Without one, the changes of other keys take no lock.
     consumers: AtomicUsize,
     feed: Weak<Feed>,
@@ -110,6 +113,7 @@ impl Waiters {
         let mut state = self.lock();
         self.consumers.fetch_add(usize::from(kind == Kind::Stream), Ordering::SeqCst);
         state.clients.insert(client, Arc::clone(&signal));
+        self.count.store(state.clients.len(), Ordering::Relaxed);
         for key in &keys {
             state.queues.entry(key.clone()).or_default().insert(place.clone(), Arc::clone(&signal));
             match (state.changed_at[self.slot_of(key)] >= ticket, &place.1) {
@@ -119,6 +123,15 @@ impl Waiters {
             }
         }
         Waiter { waiters: Arc::clone(self), client, keys, kind, place, signal, has_turn: false }
+    }
+
+    /// Wakes the waiters of a push that is about to be queued. Their tries follow it, and so can share its commit. A try
+    /// that comes too early finds nothing, and the change wakes its client again.
+    #[inline]
+    pub(crate) fn expect_push(&self, request: &Request) {
+        if self.len() > 0 {
+            request.awaited_keys().for_each(|(key, kind)| self.wake(&key, kind));
+        }
     }
 
     /// Reports the change of a key that has this type.
@@ -157,7 +170,7 @@ impl Waiters {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.lock().clients.len()
+        self.count.load(Ordering::Relaxed)
     }
 
     fn now(&self) -> Ticket {
@@ -224,6 +237,7 @@ impl Drop for Waiter {
     fn drop(&mut self) {
         let mut state = self.waiters.lock();
         state.clients.remove(&self.client);
+        self.waiters.count.store(state.clients.len(), Ordering::Relaxed);
         self.waiters.consumers.fetch_sub(usize::from(self.kind == Kind::Stream), Ordering::SeqCst);
         let wakes_next =
             self.place.1 != Line::Readers && (self.has_turn || self.signal.is_woken.load(Ordering::SeqCst));
