@@ -94,6 +94,11 @@ impl Pattern {
         if !self.elements.contains(&Element::Any) {
             return Matcher::Plain(self);
         }
+        let prefix = self.prefix();
+        if self.elements[prefix.len()..] == [Element::Any] {
+            return Matcher::Prefix(prefix);
+        }
+
         let (mut taking, mut staying, mut positions) = (vec![0; 256], 0, 0);
         for element in &self.elements {
             if *element == Element::Any {
@@ -141,7 +146,9 @@ impl Pattern {
 pub enum Matcher<'a> {
     /// A pattern without a `*`. Matching ends at the first byte that differs.
     Plain(&'a Pattern),
-    /// A pattern with a `*`, matched with a bit set. Each bit stands for a pattern position that the text read so far
+    /// Literal bytes, and then a `*`.
+    Prefix(Vec<u8>),
+    /// Another pattern with a `*`, matched with a bit set. Each bit stands for a pattern position that the text read so far
     /// can reach. A `*` needs no bit of its own, so the longest such pattern fits into 128 bits.
     Stars {
         /// For each byte value, the set of pattern positions that accept that byte.
@@ -159,6 +166,7 @@ impl Matcher<'_> {
     pub fn matches(&self, text: &[u8]) -> bool {
         match self {
             Self::Plain(pattern) => pattern.matches(text),
+            Self::Prefix(prefix) => text.starts_with(prefix),
             Self::Stars { taking, staying, end } => {
                 let step =
                     |positions: u128, byte: &u8| (positions & taking[usize::from(*byte)]) << 1 | (positions & staying);
