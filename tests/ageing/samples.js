@@ -73,6 +73,7 @@ async function survivorFigures({ survivor, admin }) {
     ...processFigures("server", servers.get(survivor).pid),
     ...directoryFigures("server", `${process.env.DIRECTORY}/${survivor}`),
     "server: series": metrics.split("\n").filter((line) => /^\w/.test(line)).length,
+    "server: hot keys KiB": Number(/^kvs_engine_hot_key_memory_bytes (\S+)/m.exec(metrics)[1]) / 1024,
     "server: keys": [...keyspace.matchAll(/:keys=(\d+)/g)].reduce((sum, [, keys]) => sum + Number(keys), 0),
     "server: idle CPU ms": idle,
   };

@@ -104,7 +104,7 @@ WORKLOADS.push({
     }),
 });
 
-// Sessions that are long enough for pages, and are overwritten, deleted or left to expire.
+// Sessions that are long enough for pages and stay decoded, until they are overwritten, deleted or left to expire.
 WORKLOADS.push({
   week: (store) =>
     visit(store, 4, async (client) => {
@@ -112,10 +112,11 @@ WORKLOADS.push({
       const live = async (bytes, end) => {
         const key = newName("session");
         await client.set(key, "s".repeat(bytes), "EX", 600);
-        await Promise.all([client.expire(key, 900), client.append(key, "more")]);
+        await Promise.all([client.get(key), client.get(key), client.expire(key, 900), client.append(key, "more")]);
+        await Promise.all([client.get(key), client.get(key)]);
         await end(key);
       };
-      await Promise.all([10_000, 70_000].flatMap((bytes) => ends.map((end) => live(bytes, end))));
+      await Promise.all([2_000, 10_000, 70_000].flatMap((bytes) => ends.map((end) => live(bytes, end))));
     }),
 });
 
