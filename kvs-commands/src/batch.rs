@@ -9,6 +9,7 @@ mod wire;
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::trimmed_version;
@@ -31,10 +32,12 @@ use crate::lua::{Script, Scripts};
 
 use crate::depth::{DEPTH, Depth};
 use crate::named_keys::slotted_words;
+use crate::rights::Rights;
 use crate::row::ScriptName;
 use crate::scope::Scope;
 use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
+use crate::traffic::ScriptCalls;
 use crate::turns::Try;
 use crate::value::{Failure, Result, Value};
 use crate::watch::WatchedKey;
@@ -52,8 +55,10 @@ pub struct Batch {
     attached: Vec<Arc<Script>>,
     /// On the leader, the digest and the source of each of these scripts.
     received: Vec<(String, Arc<[u8]>)>,
-    /// The limits for `INFO`, and for the commands that a script calls. The server checks all other commands before they run.
-    scope: Scope,
+    /// The limits of the client. The server has checked what the commands name, but not what they compute or call.
+    rights: Rights,
+    /// See [`ScriptCalls`].
+    recorded_calls: AtomicU64,
     /// See [`Program::client`].
     client: Option<u64>,
     /// See [`Program::attempt`].
@@ -109,7 +114,8 @@ impl Batch {
             channels: None,
             attached,
             received,
-            scope: Scope::ALL,
+            rights: Rights::of(Scope::ALL),
+            recorded_calls: AtomicU64::new(0),
             client: None,
             attempt: None,
             stamps: None,
@@ -153,10 +159,10 @@ impl Batch {
         Self::new(Vec::new(), None, Version::Two, scripts)
     }
 
-    /// Limits the commands that the batch's scripts call.
+    /// Limits the keys of the batch, and the commands that its scripts call.
     #[must_use]
-    pub fn within(self, scope: Scope) -> Self {
-        Self { scope, ..self }
+    pub fn within(self, rights: Rights) -> Self {
+        Self { rights, ..self }
     }
 
     /// Lets `PUBLISH` count the subscribers of its channel, and lets writes send keyspace notifications.
@@ -181,10 +187,10 @@ impl Batch {
     /// # Errors
     /// The text is not a batch.
     pub fn from_json(json: &RawValue, scripts: Arc<Scripts>) -> std::result::Result<Self, String> {
-        let (steps, watched, version, scope) = wire::decode(json)?;
+        let (steps, watched, version, rights) = wire::decode(json)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self { scope, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
+        Ok(Self { rights, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
     }
 
     /// The stored keys whose values the reply may contain.
@@ -345,10 +351,13 @@ impl Program for Batch {
         let missing = self.received.iter().filter(|(digest, _)| self.scripts.find(digest.as_bytes()).is_none());
         missing.for_each(|(_, source)| drop(self.scripts.load(source)));
         let taken = Taken::new(self.hold().is_some());
+        let traffic = self.channels.as_deref().map(Channels::traffic);
+        let script_calls = traffic.and_then(|traffic| ScriptCalls::new(traffic, &self.recorded_calls));
         let mut draft = Draft::new(keys, &self.scripts, command::call);
         (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
-        draft.scope = self.scope;
+        draft.rights = &self.rights;
+        draft.script_calls = script_calls.as_ref();
         let outcome = match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)]) if let Some((client, attempt)) = self.client.zip(self.attempt) => {
                 let this = Try { client, attempt, now: draft.now() };
@@ -369,7 +378,7 @@ impl Program for Batch {
     }
 
     fn to_json(&self) -> Box<RawValue> {
-        wire::encode(&self.steps, self.watched.as_deref(), self.version, self.scope)
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.rights)
     }
 
     fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {

@@ -22,14 +22,16 @@ use kvs_engine::feed::{Direction, Event, Feed, Group, Subject, Subscribers, Subs
 use kvs_protocol::channels::{HIDDEN, SHARD};
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
-use inbox::Frame;
+use inbox::{Frame, Needed};
 pub use inbox::{Inbox, Loss};
 use lists::{Audience, Listener, Lists};
 use notifications::{Choice, Classes, Notification, PREFIX, Saver, Setting};
 pub use subscriber::Subscriber;
 use tracking::Tracking;
 
-use crate::scope::Scope;
+use crate::rights::Rights;
+use crate::statistics::CommandId;
+use crate::traffic::Traffic;
 
 /// How long `CONFIG SET` waits for the other members.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,6 +50,20 @@ impl Topic {
         [if self == Self::Shard { SHARD } else { b"" }, name].concat()
     }
 
+    /// Whether a client may subscribe to a name, and learn of its subscribers.
+    pub(crate) fn is_permitted(self, name: &[u8], rights: &Rights) -> bool {
+        if self == Self::Pattern { rights.permit_pattern(name) } else { rights.permit_channel(name) }
+    }
+
+    /// The command that subscribes.
+    const fn command(self) -> CommandId {
+        match self {
+            Self::Channel => const { CommandId::of("subscribe") },
+            Self::Pattern => const { CommandId::of("psubscribe") },
+            Self::Shard => const { CommandId::of("ssubscribe") },
+        }
+    }
+
     fn subject(self, name: &[u8]) -> Subject {
         if self == Self::Pattern { Subject::Pattern(name.to_vec()) } else { Subject::Channel(self.listed(name)) }
     }
@@ -62,6 +78,7 @@ pub struct Channels {
     subscribers: AtomicUsize,
     pub(crate) notifications: Setting,
     tracking: Tracking,
+    traffic: Traffic,
     published: AtomicU64,
     delivered: AtomicU64,
     /// The size of the messages that wait in inboxes.
@@ -87,6 +104,13 @@ impl Channels {
     /// Connects the channels to the feed of the store. Only the first call has an effect.
     pub fn connect(&self, feed: &Arc<Feed>) {
         self.feed.get_or_init(|| Arc::downgrade(feed));
+    }
+
+    /// The requests that this server keeps for monitors.
+    #[inline]
+    #[must_use]
+    pub const fn traffic(&self) -> &Traffic {
+        &self.traffic
     }
 
     /// The group of this member; `None` on a single server.
@@ -119,7 +143,7 @@ impl Channels {
                 && !channel.starts_with(HIDDEN)
             {
                 self.published.fetch_add(1, Ordering::Relaxed);
-                self.send(channel, payload, b"", Scope::NOTHING);
+                self.send(channel, payload, b"", Needed::Channel(channel.strip_prefix(SHARD).unwrap_or(channel)));
             }
         }
     }
@@ -290,7 +314,7 @@ impl Channels {
     fn notify(&self, Notification { event, key, .. }: Notification, wanted: Classes) {
         let (database, key) = split(key);
         let prefix = if self.notifications.is_chosen() { "" } else { PREFIX }.as_bytes();
-        let send = |channel: &[u8], payload| self.send(channel, payload, prefix, Scope::database(database));
+        let send = |channel: &[u8], payload| self.send(channel, payload, prefix, Needed::Key { database, name: key });
         if wanted.has(b'K') {
             send(&[format!("__keyspace@{database}__:").as_bytes(), key].concat(), event.as_bytes());
         }
@@ -300,8 +324,8 @@ impl Channels {
     }
 
     /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`. Skips
-    /// the subscribers whose scope does not cover `needed`.
-    fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8], needed: Scope) {
+    /// the subscribers whose tokens don't permit the `needed` name.
+    fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8], needed: Needed) {
         let send = |audience: &Audience, words: &[&[u8]]| {
             let mut frame = Vec::new();
             write_array(&mut frame, words.len());

@@ -4,7 +4,7 @@
 //! take a lock of this module only if their client tracks keys.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -17,6 +17,7 @@ use crate::channels::tracker::{Mode, Options, Tracker};
 use crate::channels::tracking::Receiver;
 use crate::channels::{Channels, Inbox, Subscriber, Topic};
 use crate::registrations::Registrations;
+use crate::rights::Rights;
 use crate::scope::Scope;
 use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
@@ -24,6 +25,19 @@ use crate::value::Result;
 
 /// The field of `CLIENT LIST` that Redis does not have.
 pub(crate) const TOKEN_NAME: &str = "token-name";
+/// The fields of `CLIENT LIST` for the [`Totals`], with the names of Valkey.
+pub(crate) const TOTALS: [&str; 3] = ["tot-net-in", "tot-net-out", "tot-cmds"];
+
+/// The traffic of a connection since it began.
+#[derive(Debug, Clone, Copy)]
+pub struct Totals {
+    /// The size of its requests.
+    pub received_bytes: u64,
+    /// The size of its replies and messages.
+    pub sent_bytes: u64,
+    /// The number of its commands.
+    pub commands: u64,
+}
 
 /// The open connections, and the commands of all connections.
 #[derive(Debug, Default)]
@@ -51,7 +65,8 @@ pub struct Client {
     names: Mutex<Names>,
     token_name: Mutex<Option<Arc<str>>>,
     is_resp3: AtomicBool,
-    scope: AtomicU32,
+    /// The rights that the inboxes have. Taken before the locks of the subscriber and of the inboxes.
+    rights: Mutex<Rights>,
     /// Copies of the session's state, for `CLIENT LIST`. `queued` is -1 outside of a transaction.
     database: AtomicU8,
     last_command: AtomicU32,
@@ -60,7 +75,10 @@ pub struct Client {
     active_at_s: AtomicU64,
     /// The unread input, the unsent output, and all memory of the connection, in bytes.
     memory: [AtomicUsize; 3],
+    /// In the order of [`TOTALS`].
+    totals: [AtomicU64; 3],
     is_blocked: AtomicBool,
+    is_monitoring: AtomicBool,
     /// The number of the connection that has killed this one; 0 if none has.
     killed_by: AtomicU64,
     connection: Waker,
@@ -109,13 +127,15 @@ impl Clients {
             names: Mutex::default(),
             token_name: Mutex::default(),
             is_resp3: AtomicBool::new(false),
-            scope: Scope::ALL.to_bits().into(),
+            rights: Rights::of(Scope::ALL).into(),
             database: 0.into(),
             last_command: CommandId::NONE.0.into(),
             queued: (-1).into(),
             active_at_s: 0.into(),
             memory: Default::default(),
+            totals: Default::default(),
             is_blocked: AtomicBool::new(false),
+            is_monitoring: AtomicBool::new(false),
             killed_by: 0.into(),
             connection,
             subscriber: OnceLock::new(),
@@ -182,6 +202,11 @@ impl Client {
         self.server_address().map(|server| server.port())
     }
 
+    /// The address of the client. A connection in memory has the unspecified one.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.addresses.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), |(client, _)| client)
+    }
+
     pub(crate) fn server_address(&self) -> Option<SocketAddr> {
         self.addresses.map(|(_, server)| server)
     }
@@ -209,8 +234,9 @@ impl Client {
         if self.version() == Version::Two {
             return Receiver::Subscriber(self.number);
         }
+        let rights = self.lock_rights();
         let inbox = Arc::clone(self.invalidations.get_or_init(Arc::default));
-        inbox.set_scope(self.scope());
+        inbox.set_rights(&rights);
         // The connection must begin to watch its new inbox.
         self.connection.wake_by_ref();
         Receiver::Pushes(inbox)
@@ -272,11 +298,32 @@ impl Client {
         self.memory.iter().zip(bytes).for_each(|(field, bytes)| field.store(bytes, Relaxed));
     }
 
-    /// Limits the databases that the client learns about, in `INFO` and in keyspace notifications.
-    pub fn set_scope(&self, scope: Scope) {
-        self.scope.store(scope.to_bits(), Relaxed);
-        self.subscriber().inspect(|subscriber| subscriber.inbox().set_scope(scope));
-        self.invalidations().inspect(|inbox| inbox.set_scope(scope));
+    /// Records the traffic of the connection.
+    #[inline]
+    pub fn set_totals(&self, Totals { received_bytes, sent_bytes, commands }: Totals) {
+        for (field, total) in self.totals.iter().zip([received_bytes, sent_bytes, commands]) {
+            field.store(total, Relaxed);
+        }
+    }
+
+    /// Whether the client has sent `MONITOR` since its last `RESET`.
+    pub fn is_monitoring(&self) -> bool {
+        self.is_monitoring.load(SeqCst)
+    }
+
+    pub(crate) fn set_monitoring(&self, is_monitoring: bool) {
+        self.is_monitoring.store(is_monitoring, SeqCst);
+    }
+
+    /// Limits the messages, notifications and invalidations that the client receives.
+    pub fn set_rights(&self, rights: &Rights) {
+        let mut own = self.lock_rights();
+        if *own == *rights {
+            return;
+        }
+        own.clone_from(rights);
+        self.subscriber().inspect(|subscriber| subscriber.set_rights(rights));
+        self.invalidations().inspect(|inbox| inbox.set_rights(rights));
     }
 
     /// The number of the connection whose `CLIENT KILL` has named this one.
@@ -290,14 +337,18 @@ impl Client {
         self.connection.wake_by_ref();
     }
 
-    pub(crate) fn scope(&self) -> Scope {
-        Scope::from_bits(self.scope.load(Relaxed))
+    /// Whether the client may see no more than a client with these rights.
+    pub(crate) fn is_within(&self, rights: &Rights) -> bool {
+        rights.cover(&self.lock_rights())
+    }
+
+    fn lock_rights(&self) -> MutexGuard<'_, Rights> {
+        self.rights.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn subscriber_of(&self, channels: &Arc<Channels>) -> &Subscriber {
-        let all = &self.all.registrations;
-        self.subscriber
-            .get_or_init(|| Subscriber::new(self.number, Arc::clone(channels), Arc::clone(all), self.scope()))
+        let (all, rights) = (&self.all.registrations, self.lock_rights());
+        self.subscriber.get_or_init(|| Subscriber::new(self.number, Arc::clone(channels), Arc::clone(all), &rights))
     }
 
     /// Whether the client may send only commands about subscriptions, because it has subscribed in RESP2.
@@ -332,7 +383,12 @@ impl Client {
         let [sub, psub, ssub] = self.subscriber().map(Subscriber::counts).unwrap_or_default();
         let [input, output, total] = self.memory.each_ref().map(|bytes| bytes.load(Relaxed));
         let (age, queued) = (self.began.elapsed().as_secs(), self.queued.load(Relaxed));
-        let flags = [(sub + psub + ssub > 0, 'P'), (queued >= 0, 'x'), (self.is_blocked.load(Relaxed), 'b')];
+        let flags = [
+            (self.is_monitoring(), 'O'),
+            (sub + psub + ssub > 0, 'P'),
+            (queued >= 0, 'x'),
+            (self.is_blocked.load(Relaxed), 'b'),
+        ];
         let flags: String = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
         let command = self.all.statistics.name_of(CommandId(self.last_command.load(Relaxed)));
         let Names { connection, library, library_version } = &*self.names();
@@ -368,6 +424,7 @@ impl Client {
             ("lib-name", library.escape_ascii().to_string()),
             ("lib-ver", library_version.escape_ascii().to_string()),
         ];
+        fields.extend(TOTALS.into_iter().zip(self.totals.iter().map(|total| total.load(Relaxed).to_string())));
         let token_name = self.token_name.lock().unwrap_or_else(PoisonError::into_inner);
         fields.extend(token_name.as_deref().map(|name| (TOKEN_NAME, name.to_owned())));
         fields

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use kvs_engine::database::stored_key;
 use kvs_engine::{AttemptCause, Hold, Kind, Outcome};
+use kvs_protocol::WireError;
 use kvs_protocol::shards::slot_of;
 use smallvec::SmallVec;
 use zeroize::Zeroize as _;
@@ -17,9 +18,11 @@ use crate::host::Host;
 use crate::label::Label;
 use crate::lua::Scripts;
 use crate::named_keys::{self, slotted_words};
-use crate::row::{Awaited, Control, Flag, Pace, Permission, Row, Run, ScriptName};
+use crate::rights::{Rights, forbidden_command};
+use crate::row::{Awaited, Control, Flag, NamedChannels, Pace, Permission, Row, Run, ScriptName};
 use crate::scope::Scope;
 use crate::script_refusals::WRITE_IN_SCRIPT;
+use crate::statistics::CommandId;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 use crate::watch::{self, WatchedKey};
@@ -33,6 +36,8 @@ const CONFIRMATION_BYTES: usize = 128;
 pub struct Command {
     /// The row of the command.
     pub row: &'static Row,
+    /// The command that the client has sent. A script may run as its form with `_RO`.
+    sent_as: CommandId,
     pub(crate) database: u8,
     /// The words, without separators. One allocation for each word would multiply the memory of short keys.
     bytes: Vec<u8>,
@@ -54,7 +59,16 @@ impl Command {
             bytes.extend_from_slice(word);
             ends.push(u32::try_from(bytes.len()).expect("a command is shorter than 4 GiB"));
         }
-        Self { row, database, bytes, ends, goes_to_leader: false, cause: AttemptCause::Sent, hold: None }
+        Self {
+            row,
+            sent_as: row.id,
+            database,
+            bytes,
+            ends,
+            goes_to_leader: false,
+            cause: AttemptCause::Sent,
+            hold: None,
+        }
     }
 
     pub(crate) fn word(&self, position: usize) -> &[u8] {
@@ -131,6 +145,17 @@ impl Command {
     /// What the client's token must permit, besides the role.
     pub(crate) fn scope(&self) -> Scope {
         scope_of(self.row, self.database, &self.words())
+    }
+
+    /// Checks the command, and the keys and channels that it names, against the rules of a token.
+    pub(crate) fn check_rules(&self, rights: &Rights) -> std::result::Result<(), WireError> {
+        check_rules(self.row, self.sent_as, &self.words(), rights)
+    }
+
+    /// Whether the rules of a token still matter after [`check_rules`](Self::check_rules), because the command finds
+    /// keys or channels while it runs.
+    pub(crate) fn needs_rules(&self) -> bool {
+        self.row.keys.are_computed || matches!(self.row.run, Run::Channels(_))
     }
 
     /// Whether the command runs on a draft, as part of a [`Batch`](crate::Batch).
@@ -226,7 +251,9 @@ impl Command {
             None => return,
         };
         let words = [&[row.name.as_bytes()], &self.words()[1..]].concat();
-        *self = Self::new(row, self.database, &words);
+        let mut read_only = Self::new(row, self.database, &words);
+        read_only.sent_as = self.sent_as;
+        *self = read_only;
     }
 
     /// Runs a command that needs no draft.
@@ -235,7 +262,7 @@ impl Command {
         let args = args_of(row, self.database, &words)?;
         match row.run {
             Run::Host(run) => run(host, args),
-            Run::Channels(run) => run(host.channels(), args),
+            Run::Channels(run) => run(host.channels(), host.rights(), args),
             Run::Pure(run) => run(args),
             Run::Table(run) if row.subcommands.is_empty() || words.len() == 1 => run(FAMILIES, args),
             Run::Table(_) | Run::Help => {
@@ -286,6 +313,9 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     if words.is_empty() {
         return Err(Failure::invalid("Please specify at least one argument for this redis lib call"));
     }
+    if let Some(calls) = draft.script_calls {
+        calls.record(caller.database, &table::without_secrets(words));
+    }
     let mut unsupported = |failure: Failure| {
         caller.unsupported = Some(failure.text.clone());
         failure
@@ -298,8 +328,11 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
         false => Failure::invalid("Unknown Redis command called from script"),
     })?;
     let row = table::listing::atomic_form(row).unwrap_or(row);
-    if draft.scope != Scope::ALL {
-        draft.scope.check(scope_of(row, caller.database, words))?;
+    if draft.rights.scope != Scope::ALL {
+        draft.rights.scope.check(scope_of(row, caller.database, words))?;
+    }
+    if draft.rights.rules.is_some() {
+        check_rules(row, row.id, words, draft.rights)?;
     }
     if let Some((shards, slots)) = draft.scripts.shards.get().zip(caller.slots.as_ref())
         && !slotted_words(row, words).into_iter().all(|key| slots.contains(&slot_of(key)))
@@ -331,7 +364,7 @@ pub(crate) fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: 
     let args = args_of(row, database, words)?;
     let run = match row.run {
         Run::Draft(run) => run,
-        Run::Channels(run) => return run(draft.channels.unwrap_or(&Channels::default()), args),
+        Run::Channels(run) => return run(draft.channels.unwrap_or(&Channels::default()), draft.rights, args),
         _ if row.control == Some(Control::Watch) => watch::on_leader,
         _ => return Err(Failure::invalid("this command does not access keys")),
     };
@@ -359,6 +392,24 @@ fn scope_of(row: &Row, database: u8, words: &[&[u8]]) -> Scope {
         Permission::Fixed(scope) => scope,
         Permission::ByWords(scope_of) => scope_of(database, words),
     }
+}
+
+/// The draft checks each key again. This check refuses a request before any part of it has run.
+fn check_rules(row: &Row, sent_as: CommandId, words: &[&[u8]], rights: &Rights) -> std::result::Result<(), WireError> {
+    if !rights.permit_command(sent_as) {
+        return Err(forbidden_command(table::name_of(sent_as)));
+    }
+    for key in named_keys::keys(row, words) {
+        rights.check_key(key)?;
+    }
+
+    let are_permitted = match row.channels {
+        None => true,
+        Some(NamedChannels::First) => rights.permit_channel(words[1]),
+        Some(NamedChannels::All) => words[1..].iter().all(|name| rights.permit_channel(name)),
+        Some(NamedChannels::Patterns) => words[1..].iter().all(|text| rights.permit_pattern(text)),
+    };
+    if are_permitted { Ok(()) } else { Err(rights.forbidden_channel()) }
 }
 
 fn args_of<'a>(row: &'static Row, database: u8, words: &'a [&'a [u8]]) -> Result<Args<'a>> {

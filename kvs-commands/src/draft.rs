@@ -1,11 +1,14 @@
 //! `Draft` gives a command the keys of the store. No other request changes them while the command runs, and the engine
 //! stores the command's changes as one atomic step.
+//!
+//! Invariant: a command reaches only the keys that its client's token permits. Each method passes its key through
+//! `Draft::permitted`, and each list leaves out the other names.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_FIELDS};
-use kvs_engine::database::{DatabaseStats, OWN, is_internal, split, stored_key};
+use kvs_engine::database::{DatabaseStats, OWN, is_internal, split};
 use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::{
     Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _,
@@ -17,7 +20,8 @@ use crate::channels::Channels;
 use crate::channels::notifications::{Classes, Notification};
 use crate::credit::Taken;
 use crate::lua::Scripts;
-use crate::scope::Scope;
+use crate::rights::{Rights, UNLIMITED};
+use crate::traffic::ScriptCalls;
 use crate::value::{Result, Value};
 
 /// Runs a command that a script calls.
@@ -42,8 +46,10 @@ pub(crate) struct Draft<'a, 's> {
     pub(crate) channels: Option<&'a Channels>,
     /// The keyspace notifications that subscribers may wait for.
     pub(crate) notified: Classes,
-    /// The limits of the client's token, which the commands of a script must keep.
-    pub(crate) scope: Scope,
+    /// The limits of the client's token.
+    pub(crate) rights: &'a Rights,
+    /// `None` unless a client monitors.
+    pub(crate) script_calls: Option<&'a ScriptCalls<'a>>,
     /// Records the commands of a batch.
     pub(crate) taken: Option<&'a Taken>,
     /// A pointer, because the table of commands depends on this module.
@@ -52,7 +58,15 @@ pub(crate) struct Draft<'a, 's> {
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self { keys, scripts, channels: None, notified: Classes::default(), scope: Scope::ALL, taken: None, call }
+        let notified = Classes::default();
+        Self { keys, scripts, channels: None, notified, rights: &UNLIMITED, script_calls: None, taken: None, call }
+    }
+
+    /// The stored form of a key, if the client may use the key.
+    #[inline]
+    fn permitted<'k>(&self, key: &'k Key) -> Result<&'k [u8]> {
+        self.rights.check_key(key.name())?;
+        Ok(key.stored())
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -62,12 +76,14 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// The value and expiry of a key of any type.
     pub(crate) fn get(&mut self, key: &Key) -> Result<Option<Held>> {
-        Ok(self.keys.get(key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(self.keys.get(key)?)
     }
 
     /// Like [`get`](Self::get), but may leave out the value.
     pub(crate) fn peek(&mut self, key: &Key) -> Result<Option<Held>> {
-        Ok(self.keys.peek(key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(self.keys.peek(key)?)
     }
 
     pub(crate) fn exists(&mut self, key: &Key) -> Result<bool> {
@@ -89,7 +105,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// The string in a key, for a command that reads only a part of it.
     pub(crate) fn open_string(&mut self, key: &Key) -> Result<OpenString<'_, 's>> {
-        Ok(OpenString::open(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(OpenString::open(self.keys, key)?)
     }
 
     /// Passes the string in a key to `change`, which saves it if it has changed.
@@ -103,7 +120,8 @@ impl<'a, 's> Draft<'a, 's> {
     /// The hash in a key, which is empty if the key is missing. The hash writes each change to this draft. Some of
     /// its expired fields are removed first.
     pub(crate) fn hash(&mut self, key: &Key) -> Result<Hash<'_, 's>> {
-        let mut hash = Hash::open(self.keys, key.stored())?;
+        let key = self.permitted(key)?;
+        let mut hash = Hash::open(self.keys, key)?;
         if hash.has_hidden() {
             hash.trim(TRIMMED_FIELDS)?;
         }
@@ -111,8 +129,9 @@ impl<'a, 's> Draft<'a, 's> {
     }
 
     /// See [`Stamps::watch`](kvs_engine::stamps::Stamps::watch).
-    pub(crate) fn watch(&self, key: &Key) -> u64 {
-        self.keys.stamps.watch(key.stored())
+    pub(crate) fn watch(&self, key: &Key) -> Result<u64> {
+        let key = self.permitted(key)?;
+        Ok(self.keys.stamps.watch(key))
     }
 
     pub(crate) fn flushes(&mut self) -> &mut DraftFlushes {
@@ -121,42 +140,51 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// See [`kvs_engine::Draft::sweep`].
     pub(crate) fn sweep(&mut self, key: &Key) -> Result<()> {
-        Ok(self.keys.sweep(key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(self.keys.sweep(key)?)
     }
 
     /// See [`kvs_engine::Draft::touch`].
     pub(crate) fn touch(&mut self, key: &Key) {
-        self.keys.touch(key.stored());
+        if let Ok(key) = self.permitted(key) {
+            self.keys.touch(key);
+        }
     }
 
     /// The version that `WATCH` compares.
     pub(crate) fn version(&mut self, key: &Key) -> Result<u64> {
-        Ok(collection::trimmed_version(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(collection::trimmed_version(self.keys, key)?)
     }
 
     /// See [`collection::content_version`].
     pub(crate) fn content_version(&mut self, key: &Key) -> Result<u64> {
-        Ok(collection::content_version(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(collection::content_version(self.keys, key)?)
     }
 
     /// Like [`hash`](Self::hash), for a list.
     pub(crate) fn list(&mut self, key: &Key) -> Result<List<'_, 's>> {
-        Ok(List::open(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(List::open(self.keys, key)?)
     }
 
     /// Like [`hash`](Self::hash), for a set.
     pub(crate) fn set(&mut self, key: &Key) -> Result<Set<'_, 's>> {
-        Ok(Set::open(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(Set::open(self.keys, key)?)
     }
 
     /// Like [`hash`](Self::hash), for a sorted set.
     pub(crate) fn sorted_set(&mut self, key: &Key) -> Result<SortedSet<'_, 's>> {
-        Ok(SortedSet::open(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(SortedSet::open(self.keys, key)?)
     }
 
     /// Like [`hash`](Self::hash), for a stream.
     pub(crate) fn stream(&mut self, key: &Key) -> Result<Stream<'_, 's>> {
-        Ok(Stream::open(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(Stream::open(self.keys, key)?)
     }
 
     /// The type of a key; `None` if it is missing.
@@ -166,8 +194,9 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Passes the name of every key of a database to `visit`. May also pass a missing key, and a key twice.
     pub(crate) fn visit_names(&mut self, database: u8, mut visit: impl FnMut(&[u8])) -> Result<()> {
+        let rights = self.rights;
         Ok(self.keys.visit_keys(database, &mut |stored| match split(stored) {
-            (found, name) if found == database && !is_internal(stored) => visit(name),
+            (found, name) if found == database && !is_internal(stored) && rights.permit_key(name) => visit(name),
             _ => {}
         })?)
     }
@@ -196,23 +225,34 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// The names in one page of a database, and the next cursor; `None` if the engine has no such pages.
     pub(crate) fn page_of_names(&mut self, database: u8, cursor: u64, count: usize) -> Result<Option<KeyPage>> {
-        let names = |keys: Vec<Vec<u8>>| keys.iter().map(|stored| split(stored).1.to_vec()).collect();
-        Ok(self.keys.page_of_keys(database, cursor, count)?.map(|(keys, next)| (names(keys), next)))
+        let Some((keys, next)) = self.keys.page_of_keys(database, cursor, count)? else { return Ok(None) };
+        let names = keys.iter().map(|stored| split(stored).1).filter(|name| self.rights.permit_key(name));
+        Ok(Some((names.map(<[u8]>::to_vec).collect(), next)))
     }
 
     /// Like [`kind`](Self::kind), for the name of a key.
     pub(crate) fn kind_of(&mut self, database: u8, name: &[u8]) -> Result<Option<Kind>> {
-        Ok(self.keys.peek(&stored_key(database, name))?.map(|held| held.kind))
+        self.kind(&Key::new(database, name))
+    }
+
+    /// Fails if the slot of a name belongs to another shard, because the engine then refuses to read such a key.
+    pub(crate) fn check_slot(&mut self, name: &[u8]) -> Result<()> {
+        self.keys.peek(name)?;
+        Ok(())
     }
 
     /// Gives an existing key of any type another name, and replaces a key with that name.
     pub(crate) fn rename(&mut self, from: &Key, to: &Key) -> Result<()> {
-        Ok(collection::rename(self.keys, from.stored(), to.stored())?)
+        let from = self.permitted(from)?;
+        let to = self.permitted(to)?;
+        Ok(collection::rename(self.keys, from, to)?)
     }
 
     /// Like [`rename`](Self::rename), but keeps the original.
     pub(crate) fn copy(&mut self, from: &Key, to: &Key) -> Result<()> {
-        Ok(collection::copy(self.keys, from.stored(), to.stored())?)
+        let from = self.permitted(from)?;
+        let to = self.permitted(to)?;
+        Ok(collection::copy(self.keys, from, to)?)
     }
 
     /// Sends a message to the subscribers of a channel, once the draft's changes are durable.
@@ -231,12 +271,14 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// See [`collection::estimate_bytes`].
     pub(crate) fn estimate_bytes(&mut self, key: &Key, max_leaves: usize) -> Result<Option<u64>> {
-        Ok(collection::estimate_bytes(self.keys, key.stored(), max_leaves)?)
+        let key = self.permitted(key)?;
+        Ok(collection::estimate_bytes(self.keys, key, max_leaves)?)
     }
 
     /// See [`collection::hash_seed`].
     pub(crate) fn hash_seed(&mut self, key: &Key) -> Result<Option<u64>> {
-        Ok(collection::hash_seed(self.keys, key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(collection::hash_seed(self.keys, key)?)
     }
 
     /// Sets whether the next changes are possible on a full disk, because they add no data.
@@ -246,7 +288,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Stores a string. If its expiry is in the past, removes the key instead.
     pub(crate) fn put(&mut self, key: &Key, held: Held) -> Result<()> {
-        Ok(self.keys.put(key.stored().to_vec(), held)?)
+        let key = self.permitted(key)?;
+        Ok(self.keys.put(key.to_vec(), held)?)
     }
 
     /// A value that belongs to the store itself. All keys must be locked.
@@ -261,13 +304,15 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Removes a key; returns whether it existed.
     pub(crate) fn remove(&mut self, key: &Key) -> Result<bool> {
-        Ok(self.keys.remove(key.stored())?)
+        let key = self.permitted(key)?;
+        Ok(self.keys.remove(key)?)
     }
 
     /// Changes a key by the rules that the JSON protocol uses too. Returns the resulting number, or whether the key was
     /// changed.
     pub(crate) fn update(&mut self, key: &Key, action: Action) -> Result<Value> {
-        let operation = Operation::Update { key: key.stored().to_vec(), condition: Expected::Anything, action };
+        let key = self.permitted(key)?.to_vec();
+        let operation = Operation::Update { key, condition: Expected::Anything, action };
         self.keys.limits().check_operation(&operation)?;
         let outcome = self.keys.apply(operation)?;
         self.keys.check_size()?;
@@ -279,8 +324,10 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
-        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
+        let Self { scripts, channels, notified, rights, script_calls, taken, call, .. } = *self;
+        self.keys.atomically(|keys| {
+            work(&mut Draft { keys, scripts, channels, notified, rights, script_calls, taken, call })
+        })
     }
 
     /// Like [`atomically`](Self::atomically), and also returns the keys that `work` has changed.
@@ -288,8 +335,10 @@ impl<'a, 's> Draft<'a, 's> {
         &mut self,
         work: impl FnOnce(&mut Draft) -> Result<T>,
     ) -> Result<(T, Vec<ChangedKey>)> {
-        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
-        self.keys.listing_changes(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
+        let Self { scripts, channels, notified, rights, script_calls, taken, call, .. } = *self;
+        self.keys.listing_changes(|keys| {
+            work(&mut Draft { keys, scripts, channels, notified, rights, script_calls, taken, call })
+        })
     }
 
     /// Refuses a key that is longer than the limit.

@@ -9,6 +9,7 @@ use kvs_protocol::{Token, WireError};
 
 use crate::channels::Channels;
 use crate::clients::Client;
+use crate::rights::Rights;
 
 /// A section of `INFO`: its name in lower case, and its fields.
 pub type Section = (&'static str, Vec<(String, String)>);
@@ -36,11 +37,14 @@ pub struct SlowEntry {
 pub trait Host {
     /// The connection.
     fn client(&self) -> &Client;
+    /// The limits of the running request. [`scan`](Self::scan), [`visit_keys`](Self::visit_keys) and
+    /// [`list_at_once`](Self::list_at_once) leave out the keys that they forbid.
+    fn rights(&self) -> &Rights;
     /// Gives the connection the role of a token.
     fn authenticate(&self, token: &Token) -> Result<(), WireError>;
     /// Takes the role of its token from the connection.
     fn log_out(&self);
-    /// Whether the connection may write, in all databases.
+    /// Whether the connection may write each key of all databases.
     fn has_all_rights(&self) -> bool {
         true
     }
@@ -50,6 +54,8 @@ pub trait Host {
     fn unwatch(&self);
     /// The subscriptions of all connections.
     fn channels(&self) -> &Arc<Channels>;
+    /// Sends the requests of all clients to the connection. The running command replies when they are recorded.
+    fn monitor(&self);
     /// Ends the wait of the connection with this number; returns whether it was blocked.
     fn unblock(&self, number: u64, with_error: bool) -> bool;
     /// One page of at most `count` keys with a prefix. The first and the last cursor are 0.

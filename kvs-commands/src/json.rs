@@ -3,12 +3,15 @@
 
 mod answers;
 mod operations;
+pub(crate) mod rules;
+mod words;
 
 use kvs_engine::database::stored_key;
 use kvs_protocol::{Action, Change, Expected, Verb, WireError};
 
 pub use answers::{Shape, answer_of};
 pub use operations::{batch, operation_of};
+pub use words::show_as_commands;
 
 use crate::args::check_name;
 use crate::label::Label;
@@ -16,9 +19,9 @@ use crate::row::{MANAGE, Pace, READ, Row, Run};
 use crate::table::named;
 
 /// A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
-pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
+const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
 /// The row of a `watch`. The metrics count its start.
-pub const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
+const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
 /// The log exposes as much as a backup.
 const LOG: &Row = &Row::new("log", 1, MANAGE, Run::Help, "Streams the Raft log.").label(Label::Backup);
 /// A forfeit blocks until it is in the log.

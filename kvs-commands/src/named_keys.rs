@@ -17,6 +17,12 @@ pub(crate) fn find<'a>(row: &Row, words: &[&'a [u8]]) -> Option<WordList<'a>> {
     Some(keys)
 }
 
+/// Like [`find`], without shard channels. Invalid words still have their keys at fixed positions.
+pub(crate) fn keys<'a>(row: &Row, words: &[&'a [u8]]) -> WordList<'a> {
+    let named = if row.shard_channels.is_some() { None } else { find(row, words) };
+    named.unwrap_or_else(|| row.keys.positions(words.len()).map(|position| words[position]).collect())
+}
+
 /// The words that must have one slot: the keys of a command, and the patterns from which `SORT` makes keys.
 pub(crate) fn slotted_words<'a>(row: &Row, words: &[&'a [u8]]) -> WordList<'a> {
     let mut keys = find(row, words).unwrap_or_default();

@@ -11,6 +11,7 @@ use crate::host::Host;
 use crate::label::Label;
 use crate::limits::MAX_OPTIONS;
 use crate::movable::Movable;
+use crate::rights::Rights;
 use crate::scope::Scope;
 use crate::statistics::CommandId;
 use crate::value::{Result, Value};
@@ -32,6 +33,8 @@ pub struct Row {
     pub(crate) movable: Option<Movable>,
     /// The words that have a slot although they are not keys.
     pub(crate) shard_channels: Option<Keys>,
+    /// The channels that the client's token must permit.
+    pub(crate) channels: Option<NamedChannels>,
     /// Whether the options `BY` and `GET` have patterns, from which the command makes keys.
     pub(crate) has_key_patterns: bool,
     pub(crate) run: Run,
@@ -57,6 +60,8 @@ pub struct Row {
     pub(crate) is_heartbeat: bool,
     /// Whether each call gets a line in the server's log.
     pub(crate) is_audited: bool,
+    /// Whether an argument may be a secret, so that `MONITOR` must hide them.
+    pub(crate) has_secrets: bool,
     /// The class and the name of the keyspace notification for the changed keys.
     pub(crate) event: Option<(u8, &'static str)>,
     /// When the notification `expire` follows that event.
@@ -80,6 +85,15 @@ pub(crate) enum Permission {
 
 /// The permission of a command that concerns no database.
 pub(crate) const NO_DATABASE: Permission = Permission::Fixed(Scope::NOTHING);
+
+/// Which arguments of a command are channels.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NamedChannels {
+    First,
+    All,
+    /// Each argument is a pattern of channels.
+    Patterns,
+}
 
 /// What a blocking command waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -225,7 +239,7 @@ pub(crate) enum Run {
     /// Accesses the connection or the server. Scripts can't call it.
     Host(fn(&dyn Host, Args) -> Result<Value>),
     /// Reads the subscriptions.
-    Channels(fn(&Channels, Args) -> Result<Value>),
+    Channels(fn(&Channels, &Rights, Args) -> Result<Value>),
     /// Needs only its arguments.
     Pure(fn(Args) -> Result<Value>),
     /// Describes the commands of the table, which are grouped as in Redis.
@@ -264,6 +278,7 @@ pub(crate) enum Control {
     Tracking,
     Caching,
     Reply,
+    Monitor,
     Reset,
     Quit,
 }
@@ -343,6 +358,7 @@ impl Row {
             keys: NO_KEY,
             movable: None,
             shard_channels: None,
+            channels: None,
             has_key_patterns: false,
             run,
             summary,
@@ -356,6 +372,7 @@ impl Row {
             queue_use: None,
             is_heartbeat: false,
             is_audited: false,
+            has_secrets: false,
             event: None,
             new_expiry: None,
             pace: Pace::Fast,
@@ -379,6 +396,10 @@ impl Row {
 
     pub(crate) const fn shard_channels(self, positions: Keys) -> Self {
         Self { shard_channels: Some(positions), ..self }
+    }
+
+    pub(crate) const fn channels(self, channels: NamedChannels) -> Self {
+        Self { channels: Some(channels), ..self }
     }
 
     pub(crate) const fn key_patterns(self) -> Self {
@@ -435,6 +456,10 @@ impl Row {
 
     pub(crate) const fn audited(self) -> Self {
         Self { is_audited: true, ..self }
+    }
+
+    pub(crate) const fn secrets(self) -> Self {
+        Self { has_secrets: true, ..self }
     }
 
     pub(crate) const fn pace(self, pace: Pace) -> Self {

@@ -6,10 +6,11 @@ use kvs_protocol::{ErrorCode, WireError};
 
 use crate::args::integer;
 
-/// The bit above those of the databases.
+/// The bits above those of the databases.
 const FLUSH: u32 = 1 << DATABASES;
+const ALL_NAMES: u32 = FLUSH << 1;
 
-/// Some databases, and whether all keys of one may be removed at once.
+/// Some databases, whether all keys of one may be removed at once, and whether any key and channel may be used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Scope(u32);
 
@@ -20,8 +21,12 @@ impl Scope {
     pub const DATABASES: Self = Self(FLUSH - 1);
     /// Flushes, without a database.
     pub const FLUSH: Self = Self(FLUSH);
+    /// Any key and any channel, without a database.
+    pub const ALL_NAMES: Self = Self(ALL_NAMES);
+    /// The data of all clients, without flushes. A backup needs it.
+    pub const STORE: Self = Self::DATABASES.and(Self::ALL_NAMES);
     /// The scope of a token without limits.
-    pub const ALL: Self = Self::DATABASES.and(Self::FLUSH);
+    pub const ALL: Self = Self::STORE.and(Self::FLUSH);
 
     /// One database, which must be valid.
     #[must_use]
@@ -52,19 +57,24 @@ impl Scope {
     /// # Errors
     /// [`ErrorCode::Forbidden`].
     pub fn check(self, needed: Self) -> Result<(), WireError> {
-        match needed.0 & !self.0 {
-            0 => Ok(()),
-            FLUSH => Err(WireError::refused(ErrorCode::Forbidden, Refusal::Flush, "")),
-            _ => {
-                let own = (0..DATABASES).filter(|number| self.covers(Self::database(*number)));
-                let own = own.map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
-                let detail = format!("[{own}]; select one of them, or use another token");
-                Err(WireError::refused(ErrorCode::Forbidden, Refusal::Database, detail))
-            }
+        let missing = needed.0 & !self.0;
+        if missing == 0 {
+            return Ok(());
         }
+
+        let (refusal, detail) = if missing & Self::DATABASES.0 != 0 {
+            let own = (0..DATABASES).filter(|number| self.covers(Self::database(*number)));
+            let own = own.map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
+            (Refusal::Database, format!("[{own}]; select one of them, or use another token"))
+        } else if missing & FLUSH != 0 {
+            (Refusal::Flush, String::new())
+        } else {
+            (Refusal::Rule, "for requests that concern other clients; use a token without `keys` and `channels`".into())
+        };
+        Err(WireError::refused(ErrorCode::Forbidden, refusal, detail))
     }
 
-    /// The scope as a number below 2^17, for atomic variables and for other members.
+    /// The scope as a number below 2^18, for atomic variables and for other members.
     #[must_use]
     pub const fn to_bits(self) -> u32 {
         self.0

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use kvs_engine::PlainSet;
 use kvs_engine::database::stored_key;
 use kvs_protocol::Verb;
-use kvs_protocol::resp::{Words, peek_command};
+use kvs_protocol::resp::{Splitter, Words, peek_command};
 
 pub use reads::{Read, ReadCommand, Reads};
 pub use request::{Accepted, Request};
@@ -110,6 +110,9 @@ impl Session {
     /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command.
     #[inline]
     pub fn accept(&mut self, words: Words, limit_bytes: usize) -> Option<Accepted> {
+        if self.channels.traffic().is_read() {
+            self.show(words.clone());
+        }
         self.is_muted = self.wanted != Wanted::All;
         if self.wanted == Wanted::AllButNext {
             self.wanted = Wanted::All;
@@ -125,9 +128,36 @@ impl Session {
         Some(accepted)
     }
 
+    /// Records the commands that the caller has answered without [`accept`](Self::accept). `format` is that of the last.
+    #[inline]
+    pub fn record_skipped(&self, mut commands: &[u8], format: Format) {
+        while self.channels.traffic().is_read()
+            && let Ok(Some((bytes, _))) =
+                Splitter::default().next(commands, usize::MAX, |it| it.map(|it| self.show(it)))
+        {
+            commands = &commands[bytes..];
+        }
+        self.record(format);
+    }
+
+    /// Shows a command to the monitors.
+    #[cold]
+    fn show(&self, words: Words) {
+        let words: WordList = words.collect();
+        if !words.is_empty() {
+            let database = self.selected().unwrap_or(0);
+            self.channels.traffic().record(database, self.client.address(), &table::without_secrets(&words));
+        }
+    }
+
+    /// The database of the next command; `None` after a refused `SELECT`.
+    fn selected(&self) -> Option<u8> {
+        self.transaction.as_ref().and_then(Queue::selected).or(self.database)
+    }
+
     /// Records a command as the connection's latest, for `CLIENT LIST`.
     #[inline]
-    pub fn record(&self, format: Format) {
+    fn record(&self, format: Format) {
         self.client.set_command(format.command, self.transaction.as_ref().map(Queue::len));
     }
 
@@ -301,7 +331,7 @@ impl Session {
         let row = if self.client.only_listens() { messages::row_for_subscriber(row)? } else { row };
         let row = self.transaction.as_ref().and_then(|_| listing::atomic_form(row)).unwrap_or(row);
         self.has_fetched = self.has_fetched || row.access.job_step.is_some_and(JobStep::asks);
-        let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
+        let selected = self.selected();
         let mut command = Command::new(row, selected.unwrap_or(0), words);
         let accesses_keys = command.needs_draft() || row.pace == Pace::AllKeys || row.control == Some(Control::Watch);
         if selected.is_none() && accesses_keys {
@@ -352,7 +382,10 @@ impl Session {
             }
             // Without arguments, it only reports.
             (Some(Control::Hello), Some(queue)) if words.len() == 1 => return queue.push(command, bytes, limit_bytes),
-            (Some(Control::Hello | Control::Subscribe | Control::Tracking | Control::Reply), Some(_)) => {
+            (
+                Some(Control::Hello | Control::Subscribe | Control::Tracking | Control::Reply | Control::Monitor),
+                Some(_),
+            ) => {
                 let name = row.name.to_ascii_uppercase().replace('|', " ");
                 return Err(Failure::invalid(format_args!("{name} is not allowed inside a transaction")).into());
             }
@@ -362,7 +395,8 @@ impl Session {
             }
             (None, Some(queue)) => return queue.push(command, bytes, limit_bytes),
             (None, None) => self.is_watching &= row.name != "unwatch",
-            (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe | Control::Tracking), _) => {}
+            (Some(Control::Auth | Control::Quit), _) => {}
+            (Some(Control::Hello | Control::Subscribe | Control::Tracking | Control::Monitor), None) => {}
         }
         Ok(Request::Command(command))
     }

@@ -52,10 +52,12 @@ use std::sync::LazyLock;
 
 use kvs_protocol::ErrorCode;
 use kvs_protocol::limits::MAX_TRANSACTION_KEYS;
+use kvs_protocol::monitor::HIDDEN;
 
-use crate::args::{QUOTED_BYTES, quoted};
+use crate::args::{QUOTED_BYTES, WordList, quoted};
 use crate::limits::MAX_OPTIONS;
 use crate::row::{Family, Row};
+use crate::statistics::CommandId;
 use crate::value::Failure;
 
 /// The families, each with its group in Redis.
@@ -128,6 +130,12 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     rows().flat_map(|row| row.subcommands.iter().chain([row])).map(|row| row.name)
 }
 
+/// The name of a command, for an error.
+pub(crate) fn name_of(command: CommandId) -> &'static str {
+    let mut all = rows().flat_map(|row| row.subcommands.iter().chain([row]));
+    all.find(|row| row.id == command).map_or("", |row| row.name)
+}
+
 /// The row with this name, at compile time.
 pub(crate) const fn named(name: &str) -> &'static Row {
     let (mut family, mut row) = (0, 0);
@@ -165,6 +173,20 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
         count if count > MAX_OPTIONS && row.arity < 0 => Err(Failure::too_many(row.name, MAX_OPTIONS, "words").into()),
         _ => Err(Failure::wrong_count(row.name).into()),
     }
+}
+
+/// The words of a command as `MONITOR` shows them. Any argument of an invalid command may be a secret too. There must
+/// be at least one word.
+pub(crate) fn without_secrets<'a>(words: &[&'a [u8]]) -> WordList<'a> {
+    if find(words).is_ok_and(|row| !row.has_secrets) {
+        return words.into();
+    }
+
+    let subcommands = by_name(words[0]).map_or(&[][..], |row| row.subcommands);
+    let is_subcommand =
+        |name: &&[u8]| subcommands.iter().any(|row| name.eq_ignore_ascii_case(row.own_name().as_bytes()));
+    let (names, arguments) = words.split_at(if words.get(1).is_some_and(is_subcommand) { 2 } else { 1 });
+    names.iter().copied().chain((!arguments.is_empty()).then_some(HIDDEN)).collect()
 }
 
 fn by_name(name: &[u8]) -> Option<&'static Row> {

@@ -4,6 +4,7 @@
 
 mod coverage;
 mod intersections;
+mod rules;
 mod scopes;
 mod transcripts;
 mod work;
@@ -17,7 +18,7 @@ use crate::limits::MAX_OPTIONS;
 use crate::row::Flag;
 use crate::testing::connection::{Connection, Route};
 use crate::testing::host::{Store, run_batch};
-use crate::{Batch, CommandId, Request, Scope, names, rows};
+use crate::{Batch, CommandId, Request, Rights, Scope, names, rows};
 
 impl Connection {
     /// The reply in RESP2, with blanks in place of line ends.
@@ -132,7 +133,7 @@ fn a_script_keeps_the_scope_of_its_client_on_the_leader() {
             panic!()
         };
         let sent = Batch::of_command(command, kvs_protocol::resp::Version::Two, Arc::default());
-        let json = sent.within(Scope::database(0).and(Scope::database(2))).to_json();
+        let json = sent.within(Rights::of(Scope::database(0).and(Scope::database(2)))).to_json();
         let reply = unwrap(run_batch(&store.engine, Batch::from_json(&json, Arc::default()).unwrap()).unwrap());
         reply.map_or_else(|failure| failure.text, |reply| String::from_utf8(reply).unwrap())
     };
@@ -228,7 +229,7 @@ fn info_shows_only_the_databases_of_its_client_on_the_leader() {
     let Request::Transaction(mut commands) = connection.accept_line("EXEC").request else { panic!() };
 
     let sent = Batch::of_command(commands.remove(0), kvs_protocol::resp::Version::Two, Arc::default());
-    let json = sent.within(Scope::database(2)).to_json();
+    let json = sent.within(Rights::of(Scope::database(2))).to_json();
     let received = Batch::from_json(&json, store.scripts_of_leader()).unwrap();
     let reply = String::from_utf8(unwrap(run_batch(&store.engine, received).unwrap()).unwrap()).unwrap();
     assert!(reply.contains("db2:keys=1,") && !reply.contains("db0"), "{reply}");

@@ -21,7 +21,7 @@ pub(crate) fn on_leader(draft: &mut Draft, args: Args) -> Result<Value> {
     let mut versions = Vec::new();
     let mut stamps = Vec::new();
     for key in args.keys() {
-        stamps.push(draft.watch(&key).to_string());
+        stamps.push(draft.watch(&key)?.to_string());
         versions.push(draft.version(&key)?.to_string());
     }
     Ok(Value::Status([versions, stamps].concat().join(" ").into()))

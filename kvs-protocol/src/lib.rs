@@ -7,6 +7,7 @@
 //! * [`watch`]: the request that streams changes, and its responses.
 //! * [`BatchInput`]: a batch of changes that a command reads from standard input.
 //! * [`resp`]: the same requests and responses in the protocol of Redis.
+//! * [`monitor`]: the lines of the command `MONITOR`.
 //! * [`certificate`]: the validity of a certificate.
 //! * [`text_file`]: the encodings of certificates, tokens and the configuration file.
 //! * [`metric`]: the description of an exported metric; the server and the operator each have a catalogue.
@@ -39,6 +40,7 @@ mod id;
 pub mod kubernetes;
 pub mod limits;
 pub mod metric;
+pub mod monitor;
 pub mod name_service;
 pub mod names;
 mod pattern;
@@ -65,5 +67,5 @@ pub use error_code::ErrorCode;
 pub use frame::{FrameBuffer, FrameTooLarge};
 pub use id::RequestId;
 pub use request::{Action, BatchInput, Change, Condition, Expected, Expiry, Request, Token, Update, Verb, VerbName};
-pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, Page, Response, TimeLeft, WireError};
+pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, LOADS_SECTION, Page, Response, TimeLeft, WireError};
 pub use text::{without_byte_order_mark, write_field as write_bytes_field};

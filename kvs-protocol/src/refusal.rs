@@ -32,6 +32,8 @@ pub enum Refusal {
     TooManyChanges,
     /// The server has reached its limit of open files. The engine writes this message.
     TooManyFiles,
+    /// The fields `keys`, `channels` or `commands` of the token forbid the request.
+    Rule,
 }
 
 impl Refusal {
@@ -72,6 +74,7 @@ impl Refusal {
             Self::WrongType => "WRONGTYPE ",
             Self::TooManyChanges => "batch of ",
             Self::TooManyFiles => "too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)",
+            Self::Rule => "this token has no permissions ",
         }
     }
 }
@@ -95,6 +98,7 @@ mod tests {
         "WRONGTYPE Operation against a key holding the wrong kind of value",
         "batch of 3 bytes is larger than the limit of 2 bytes",
         "too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)",
+        "this token has no permissions to run the 'keys' command",
     ];
 
     #[test]

@@ -18,5 +18,6 @@ pub use crate::pattern::{MAX_PATTERN_BYTES, Matcher, Pattern};
 pub use frame::{MAX_ARGUMENTS, ProtocolError};
 pub use frame::{Words, peek_command};
 pub use inline::begins_inline;
+pub(crate) use inline::split_words;
 pub use splitter::Splitter;
 pub use version::Version;

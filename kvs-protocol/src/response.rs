@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, from_value};
 
 pub use backup::{BackupEnd, BackupPart};
-pub use info::Info;
+pub use info::{Info, LOADS_SECTION};
 pub use page::{Entry, Page};
 
 use crate::error_code::ErrorCode;

@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! * every request has a row in the table of commands, and every row has a role. A token can also be
-//!   limited to a [`Scope`];
+//!   limited to a [`Scope`], and by [`Rules`];
 //! * an unauthenticated client may use only `auth`, `ping` and RESP commands that do not access the store, such as
 //!   ECHO. A client whose token was revoked counts as unauthenticated;
 //! * the server limits an unauthenticated client's request size, pending requests, time to authenticate, and failed
@@ -15,13 +15,13 @@ mod credentials;
 mod grant;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
-use kvs_commands::Scope;
+use kvs_commands::{CommandId, Request, Rights, Rules, Scope};
 use kvs_protocol::names::Role;
 use kvs_protocol::refusal::Refusal;
-use kvs_protocol::{ErrorCode, Token, WireError};
+use kvs_protocol::{ErrorCode, Token, Verb, WireError};
 use tokio::runtime::Handle;
 
 use crate::digest::{Digest, digest};
@@ -29,7 +29,7 @@ use crate::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
 use crate::metrics::Metrics;
 
 pub(crate) use credentials::Credentials;
-use grant::Grant;
+use grant::{Checks, Grant};
 
 /// The error message for a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "invalid token; the connection is closed";
@@ -85,6 +85,11 @@ impl Access {
         self.credentials().check
     }
 
+    /// The name of the entry that gives a certificate its rights.
+    fn name_of_certificate(&self, names: Option<&[String]>) -> Option<Arc<str>> {
+        self.credentials().entry_of_certificate(names?)?.name.clone()
+    }
+
     fn credentials(&self) -> RwLockReadGuard<'_, Credentials> {
         self.credentials.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -95,9 +100,8 @@ pub(crate) struct Session {
     access: Arc<Access>,
     /// Names in the client's certificate, which TLS has verified.
     certificate_names: Option<Vec<String>>,
-    /// The digest of the token that the client sent. The lock is held while the role is computed, so that a concurrent
-    /// `auth` can't leave an outdated role in the cache.
-    token: Mutex<Option<Digest>>,
+    /// The lock is held while the role is computed, so that a concurrent `auth` can't leave an outdated role in the cache.
+    login: Mutex<Login>,
     /// See [`token_name`](Self::token_name).
     name: Mutex<Option<Arc<str>>>,
     /// The client's [packed](Grant::pack) rights. They are valid while the field `decided` equals
@@ -110,15 +114,30 @@ pub(crate) struct Session {
     has_read_log: AtomicBool,
 }
 
+/// The token of a client, and the rights that were computed last.
+#[derive(Default)]
+struct Login {
+    /// The digest of the token that the client sent.
+    token: Option<Digest>,
+    grant: Option<Grant>,
+    rules: Option<Arc<Rules>>,
+}
+
+impl std::fmt::Debug for Session {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Session").finish_non_exhaustive()
+    }
+}
+
 impl Session {
     /// Creates the session of a client. `certificate_names` is `None` if the client has no certificate.
     pub(crate) fn new(access: Arc<Access>, certificate_names: Option<Vec<String>>) -> Arc<Self> {
-        let name = certificate_names.as_ref().and_then(|names| access.credentials().name_of_certificate(names));
+        let name = access.name_of_certificate(certificate_names.as_deref());
         Arc::new(Self {
             name: Mutex::new(name),
             access,
             certificate_names,
-            token: Mutex::default(),
+            login: Mutex::default(),
             grant: AtomicU32::new(0),
             decided: AtomicU64::new(0),
             failed: AtomicU32::new(0),
@@ -142,58 +161,71 @@ impl Session {
         self.access.is_required && self.grant().is_some_and(|grant| grant.role == Role::Read)
     }
 
-    /// Whether the client has this role and this scope now.
-    #[inline]
-    pub(crate) fn permits(&self, role: Option<Role>, scope: impl FnOnce() -> Scope) -> bool {
-        self.check(role, scope, || "").is_ok()
+    /// Whether the client may send this request now.
+    pub(crate) fn permits(&self, request: &Request) -> bool {
+        self.check(request, None).is_ok()
     }
 
-    /// The limits of the client's token. A client without a valid token has none, because it has no role either.
+    /// Whether a request that needs this role and this scope may take a shortcut, which checks no rules.
     #[inline]
-    pub(crate) fn scope(&self) -> Scope {
-        self.access.is_required.then(|| self.grant()).flatten().map_or(Scope::ALL, |grant| grant.scope)
+    pub(crate) fn permits_shortcut(&self, role: Option<Role>, scope: impl FnOnce() -> Scope) -> bool {
+        if self.is_locked_out() {
+            return false;
+        }
+        if !self.access.is_required {
+            return true;
+        }
+        self.grant().is_some_and(|grant| grant.checks != Checks::All && check_grant(grant, role, scope, || "").is_ok())
     }
 
-    /// Checks whether the client has the role and the scope that a request needs, and counts a refusal in the metrics.
-    /// The role `None` needs no authentication. `verb` names the request in the error.
+    /// The limits of the client's token. A client without a valid token may use no database.
+    #[inline]
+    pub(crate) fn rights(&self) -> Rights {
+        if !self.access.is_required {
+            return Rights::of(Scope::ALL);
+        }
+        let (grant, rules) = self.grant_with_rules();
+        Rights { scope: grant.map_or(Scope::NOTHING, |grant| grant.scope), rules }
+    }
+
+    /// Changes whenever the server gets other tokens.
+    pub(crate) fn generation(&self) -> u64 {
+        self.access.generation.load(Ordering::SeqCst)
+    }
+
+    /// Checks a request against the role, the scope and the rules of the client, and counts a refusal in the metrics.
+    /// `sent_as` is the Redis command that has become a verb. Returns the rights within which the request must run.
     ///
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
-    pub(crate) fn authorize(
-        &self,
-        role: Option<Role>,
-        scope: impl FnOnce() -> Scope,
-        verb: impl FnOnce() -> &'static str,
-    ) -> Result<(), WireError> {
-        self.check(role, scope, verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
+    #[inline]
+    pub(crate) fn authorize(&self, request: &Request, sent_as: Option<CommandId>) -> Result<Rights, WireError> {
+        self.check(request, sent_as).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
-    fn check(
-        &self,
-        needed: Option<Role>,
-        needed_scope: impl FnOnce() -> Scope,
-        verb: impl FnOnce() -> &'static str,
-    ) -> Result<(), WireError> {
+    #[inline]
+    fn check(&self, request: &Request, sent_as: Option<CommandId>) -> Result<Rights, WireError> {
         // The lockout also applies to requests that are already in the pipeline, so pipelining gives no extra guesses.
         if self.is_locked_out() {
             return Err(WireError::new(ErrorCode::Unauthenticated, LOCKED_OUT));
         }
         if !self.access.is_required {
-            return Ok(());
+            return Ok(Rights::of(Scope::ALL));
         }
-        match (self.grant(), needed) {
-            (None, None) => Ok(()),
-            (Some(Grant { role, .. }), Some(needed)) if role != needed && role != Role::Write => {
-                let detail = format!("`{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
-                Err(WireError::refused(ErrorCode::Forbidden, Refusal::Role, detail))
-            }
-            (Some(Grant { scope: Scope::ALL, .. }), _) => Ok(()),
-            (Some(Grant { scope, .. }), _) => scope.check(needed_scope()),
-            (None, Some(_)) => {
-                let message = "authentication required: send `auth` with a token first";
-                Err(self.access.unauthenticated(message))
-            }
+
+        let (Some(grant), rules) = self.grant_with_rules() else {
+            return match request.role() {
+                None => Ok(Rights::of(Scope::NOTHING)),
+                Some(_) => Err(self.access.unauthenticated("authentication required: send `auth` with a token first")),
+            };
+        };
+        check_grant(grant, request.role(), || request.scope(), || name_in_errors(request))?;
+
+        let rights = Rights { scope: grant.scope, rules };
+        if rights.rules.is_some() {
+            request.check_rules(sent_as, &rights)?;
         }
+        Ok(rights)
     }
 
     /// Gives the client the role of a token. Call [`authorize`](Self::authorize) first, because it refuses a client
@@ -209,7 +241,7 @@ impl Session {
         }
         let digest = digest(token.as_bytes());
         if self.access.credentials().of_token(&digest).is_some() {
-            let name = self.access.credentials().name_of_token(&digest);
+            let name = self.access.credentials().entry_of_token(&digest).and_then(|entry| entry.name.clone());
             self.set_token(Some(digest), name);
             return Ok(());
         }
@@ -221,15 +253,13 @@ impl Session {
 
     /// Leaves the client the rights of its certificate, which it can't send again. Its failed attempts still count.
     pub(crate) fn log_out(&self) {
-        let names = self.certificate_names.as_ref();
-        let name = names.and_then(|names| self.access.credentials().name_of_certificate(names));
-        self.set_token(None, name);
+        self.set_token(None, self.access.name_of_certificate(self.certificate_names.as_deref()));
     }
 
     fn set_token(&self, digest: Option<Digest>, name: Option<Arc<str>>) {
         *self.name.lock().unwrap_or_else(PoisonError::into_inner) = name;
-        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        *token = digest;
+        let mut login = self.login();
+        login.token = digest;
         self.decided.store(0, Ordering::SeqCst);
         self.has_read_log.store(false, Ordering::Relaxed);
     }
@@ -240,6 +270,11 @@ impl Session {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
             respond();
         });
+    }
+
+    /// The runtime that serves the client.
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.access.runtime
     }
 
     /// Whether the client still has to authenticate. Until it has authenticated, the client may send only small
@@ -255,19 +290,70 @@ impl Session {
     }
 
     /// The client's rights. They are cached, and recomputed only after the credentials or the token have changed.
+    #[inline]
     fn grant(&self) -> Option<Grant> {
-        let generation = self.access.generation.load(Ordering::SeqCst);
+        let generation = self.generation();
         if self.decided.load(Ordering::SeqCst) != generation {
-            let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-            let credentials = self.access.credentials();
-            let by_token = token.and_then(|digest| credentials.of_token(&digest));
-            let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
-            // Store the role before the generation. In the opposite order, a concurrent call could find the new
-            // generation and use the old role.
-            self.grant.store(Grant::pack(by_token).max(Grant::pack(by_certificate)), Ordering::SeqCst);
-            self.decided.store(generation, Ordering::SeqCst);
-            drop(token);
+            self.decide(generation);
         }
         Grant::unpack(self.grant.load(Ordering::SeqCst))
+    }
+
+    /// Like [`grant`](Self::grant), with the rules of the same entry. Only a client with rules takes a lock.
+    #[inline]
+    fn grant_with_rules(&self) -> (Option<Grant>, Option<Arc<Rules>>) {
+        let grant = self.grant();
+        if grant.is_none_or(|grant| grant.checks == Checks::Nothing) {
+            return (grant, None);
+        }
+        let login = self.login();
+        (login.grant, login.rules.clone())
+    }
+
+    /// Computes the client's rights. If its certificate and its token have the same rank, those of the token apply.
+    #[cold]
+    fn decide(&self, generation: u64) {
+        let mut login = self.login();
+        let credentials = self.access.credentials();
+        let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.entry_of_certificate(names));
+        let by_token = login.token.and_then(|digest| credentials.entry_of_token(&digest));
+        let entry = by_certificate.into_iter().chain(by_token).max_by_key(|entry| entry.rank());
+
+        login.grant = entry.map(|entry| entry.grant);
+        login.rules = entry.and_then(|entry| entry.rules.clone());
+        // Store the role before the generation. In the opposite order, a concurrent call could find the new
+        // generation and use the old role.
+        self.grant.store(Grant::pack(login.grant), Ordering::SeqCst);
+        self.decided.store(generation, Ordering::SeqCst);
+    }
+
+    fn login(&self) -> MutexGuard<'_, Login> {
+        self.login.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Checks the role and the scope that a request needs. `verb` names the request in the error.
+#[inline]
+fn check_grant(
+    Grant { role, scope, .. }: Grant,
+    needed: Option<Role>,
+    needed_scope: impl FnOnce() -> Scope,
+    verb: impl FnOnce() -> &'static str,
+) -> Result<(), WireError> {
+    match needed {
+        Some(needed) if role != needed && role != Role::Write => {
+            let detail = format!("`{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
+            Err(WireError::refused(ErrorCode::Forbidden, Refusal::Role, detail))
+        }
+        _ if scope == Scope::ALL => Ok(()),
+        _ => scope.check(needed_scope()),
+    }
+}
+
+const fn name_in_errors(request: &Request) -> &'static str {
+    match request {
+        Request::Verb(Verb::Watch(_) | Verb::Log(_) | Verb::Forfeit, _) => "this command",
+        Request::Verb(verb, _) => verb.name().as_str(),
+        _ => "this command",
     }
 }

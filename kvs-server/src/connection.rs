@@ -23,6 +23,7 @@ mod fast_path;
 mod intake;
 mod invalidations;
 mod job;
+mod monitoring;
 mod output;
 mod payload;
 mod pipeline;
@@ -181,7 +182,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     break Ok(Event::Woken);
                 }
                 self.buffers.record_memory();
-                self.buffers.describe_memory();
+                self.buffers.describe();
             };
             if matches!(event, Ok(Event::Read(_))) && cohort::is_shared(self.client.number) {
                 cohort::wait_for_others().await;
@@ -250,7 +251,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             waits::update(&self.client, &mut self.intake, &mut self.buffers, blocked);
         }
         self.buffers.record_memory();
-        self.buffers.describe_memory();
+        self.buffers.describe();
         if has_waits || reported_requests != Some(self.buffers.pipeline.len()) {
             self.report_activity(now);
         }
@@ -310,7 +311,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         pipeline.responses.register_waker(context.waker());
         if self.has_work()
-            || self.buffers.has_waits() && waits::poll(context, &mut self.intake, &mut self.buffers).is_ready()
+            || self.buffers.has_waits()
+                && waits::poll(context, &self.client, &mut self.intake, &mut self.buffers).is_ready()
         {
             return Poll::Ready(Ok(Event::Woken));
         }
@@ -365,7 +367,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if self.killer().is_some() {
             return Some(CloseReason::Killed);
         }
-        (connections.is_dismissed(self.client.number) && self.buffers.is_resp()).then_some(CloseReason::NoLeader)
+        let needs_leader = || self.buffers.is_resp() && self.buffers.writer.monitor.is_none();
+        (connections.is_dismissed(self.client.number) && needs_leader()).then_some(CloseReason::NoLeader)
     }
 
     fn awaits_evidence(&self) -> bool {
@@ -387,6 +390,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         match event {
             Ok(Event::Read(count)) => {
                 self.buffers.reader.buffer().filled(count);
+                self.buffers.received_bytes += count as u64;
                 if let Some(deliveries) = &mut self.buffers.writer.deliveries {
                     deliveries.record_received(count, self.transport.socket());
                 }

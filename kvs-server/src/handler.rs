@@ -21,6 +21,7 @@ mod host;
 pub(crate) mod key_types;
 mod maintenance;
 mod members;
+mod monitors;
 mod own_batch;
 mod redis_info;
 mod reporter;
@@ -35,10 +36,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::json::operation_of;
-use kvs_commands::{Batch, Channels, Clients, ReadCommand, Registration, Request, Scripts, Value, to_outcome};
+use kvs_commands::{
+    Batch, Channels, Clients, CommandId, ReadCommand, Registration, Request, Rights, Scripts, Value, to_outcome,
+};
 use kvs_engine::{Attempt, AttemptCause, Backend, Completion, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
-use kvs_protocol::{Answer, ErrorCode, Verb, WireError, slow};
+use kvs_protocol::{Answer, ErrorCode, LOADS_SECTION, Verb, WireError, slow};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
@@ -51,7 +54,7 @@ use crate::responses::ResponseQueue;
 use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
 use crate::waiting::Waiting;
-use crate::waiting::watcher::Watcher;
+use crate::waiting::watcher::{Viewer, Watcher};
 use admission::Admission;
 use all_keys::AllKeys;
 use compaction::Compaction;
@@ -60,6 +63,7 @@ use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use members::{Members, Question};
+use monitors::Monitors;
 use reporter::ServerReporter;
 use server_info::ServerInfo;
 use writes::{Submission, Writes};
@@ -81,6 +85,7 @@ pub(crate) struct Handler {
     group_log: Option<GroupLog>,
     slow_log: Arc<SlowLog>,
     members: Arc<Members>,
+    monitors: Arc<Monitors>,
     pub(crate) refusals: Refusals,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
@@ -118,14 +123,17 @@ impl Handler {
         let copies = Arc::default();
         let members = Arc::new(Members {
             slow_log: Arc::clone(&slow_log),
-            slow_syncs: Arc::clone(&server_info.metrics.engine.slow_syncs),
+            metrics: Arc::clone(&server_info.metrics),
+            threads: server_info.threads,
             scripts: Arc::clone(&scripts),
             own_name: (server_info.replication)().map(|status| status.address),
             channels: Arc::clone(&channels),
             compaction: Compaction::new(&store, server_info.data_dir.clone(), Arc::clone(&copies)),
         });
         let asked = Arc::clone(&members);
+        let server_info = Arc::new(server_info);
         Ok(Self {
+            monitors: Monitors::new(Arc::clone(&members), Arc::clone(&server_info)),
             members,
             refusals: Refusals::default(),
             all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
@@ -143,7 +151,7 @@ impl Handler {
             writes: Writes::new(Arc::clone(&store), is_replicated),
             disk: DiskReads::new(Arc::clone(&store), Arc::clone(&scripts)),
             store,
-            server_info: Arc::new(server_info),
+            server_info,
             scripts,
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             slow_log,
@@ -261,7 +269,7 @@ impl Handler {
     /// Whether a request may block its thread for long: it scans or clears the store, or waits for other members.
     pub(crate) fn is_slow(&self, request: &Request) -> bool {
         request.is_slow(self.writes.is_of_group())
-            || matches!(request, Request::Verb(Verb::Info { section: Some(name) }, _) if name == slow::SECTION)
+            || matches!(request, Request::Verb(Verb::Info { section: Some(name) }, _) if question_for(name).is_some())
     }
 
     pub(crate) fn admission<'a>(&'a self, responses: &'a ResponseQueue) -> Admission<'a> {
@@ -279,30 +287,35 @@ impl Handler {
     }
 
     /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the
-    /// store. `responses` gets the reply at once, or when the write is durable.
-    pub(crate) fn handle(&self, mut request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
+    /// store. `responses` gets the reply at once, or when the write is durable. `sent_as` is `None` for a request in JSON.
+    pub(crate) fn handle(
+        &self,
+        mut request: Request,
+        sent_as: Option<CommandId>,
+        number: u64,
+        session: &Arc<Session>,
+        responses: &Arc<ResponseQueue>,
+    ) {
         if session.only_reads() {
             request.make_scripts_read_only();
         }
-        let name = || match &request {
-            Request::Verb(Verb::Watch(_) | Verb::Log(_) | Verb::Forfeit, _) => "this command",
-            Request::Verb(verb, _) => verb.name().as_str(),
-            _ => "this command",
-        };
-        if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
-            if matches!(request, Request::Transaction(_)) {
-                responses.watched.clear();
+        let rights = match session.authorize(&request, sent_as) {
+            Ok(rights) => rights,
+            Err(refusal) => {
+                if matches!(request, Request::Transaction(_)) {
+                    responses.watched.clear();
+                }
+                return responses.finish(number, Reply::Refused(refusal));
             }
-            return responses.finish(number, Reply::Refused(refusal));
-        }
+        };
         for command in request.administrative_commands() {
             let words = command.to_ascii_uppercase().replace('|', " ");
             audit::act(&responses.peer(session.token_name()), command, None, &format!("sends {words}"));
         }
         let may_queue = self.writes.may_queue(&request);
         let next = match request {
-            Request::Verb(verb, database) => self.prepare_verb(verb, database, number, session, responses),
-            request => self.prepare_command(request, may_queue, number, session, responses),
+            Request::Verb(verb, database) => self.prepare_verb(verb, database, &rights, number, session, responses),
+            request => self.prepare_command(request, may_queue, rights, number, session, responses),
         };
         match next {
             Next::Submit(submission) => self.writes.submit(may_queue, submission),
@@ -322,8 +335,9 @@ impl Handler {
         &self,
         verb: Verb,
         database: u8,
+        rights: &Rights,
         number: u64,
-        session: &Session,
+        session: &Arc<Session>,
         responses: &Arc<ResponseQueue>,
     ) -> Next {
         let direct = |result: Result<Answer, WireError>| result.map_or_else(Reply::Refused, Reply::Direct);
@@ -331,15 +345,15 @@ impl Handler {
             Verb::Ping => Reply::Direct(Answer::Bytes(b"pong".to_vec())),
             Verb::Auth { token } => direct(session.authenticate(&token).map(|()| Answer::Null)),
             Verb::Scan { prefix, cursor, limit, values } => {
-                direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values).map(Answer::Page))
+                direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values, rights).map(Answer::Page))
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
             Verb::Clear { prefix } => {
                 let peer = responses.peer(session.token_name());
                 direct(self.all_keys.remove(Some(database), &prefix, &peer).map(|()| Answer::Null))
             }
-            Verb::Info { section: Some(name) } if name == slow::SECTION => {
-                self.members.ask_all(&Question::SlowLog, slow::SECTION, &self.server_info)
+            Verb::Info { section: Some(name) } if let Some(question) = question_for(&name) => {
+                self.members.ask_all(&question, &name, &self.server_info)
             }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => {
@@ -350,7 +364,7 @@ impl Handler {
             Verb::Log(request) => self.read_log(*request, session, &responses.peer(session.token_name())),
             Verb::Forfeit => self.forfeit(&responses.peer(session.token_name())),
             Verb::Compact(request) => self.compact(*request, &responses.peer(session.token_name())),
-            Verb::Watch(watch) => return self.prepare_watch(*watch, database, number, responses),
+            Verb::Watch(watch) => return self.prepare_watch(*watch, database, number, session, responses),
             verb => return self.prepare_operation(verb, number, responses),
         })
     }
@@ -385,7 +399,14 @@ impl Handler {
     }
 
     /// Makes a watch a fence, after which it begins.
-    fn prepare_watch(&self, watch: Watch, database: u8, number: u64, responses: &Arc<ResponseQueue>) -> Next {
+    fn prepare_watch(
+        &self,
+        watch: Watch,
+        database: u8,
+        number: u64,
+        session: &Arc<Session>,
+        responses: &Arc<ResponseQueue>,
+    ) -> Next {
         let Some(feed) = self.store.feed() else {
             return Next::Reply(Reply::Refused(WireError::new(
                 ErrorCode::NotSupported,
@@ -403,7 +424,14 @@ impl Handler {
         }
         // The watch begins after a fence. A single server has then finished the writes that began without reporting
         // strings, and a member gets an entry, which gives it a position.
-        let watcher = Watcher::new(watch, database, registration, feed, self.waiting.add_watcher());
+        let watcher = Watcher::new(
+            watch,
+            database,
+            Arc::<Session>::clone(session),
+            registration,
+            feed,
+            self.waiting.add_watcher(),
+        );
         let responses = Arc::clone(responses);
         let begin = move |fenced: kvs_engine::Result<Outcome>| match fenced {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
@@ -418,14 +446,13 @@ impl Handler {
         &self,
         request: Request,
         may_queue: bool,
+        rights: Rights,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
     ) -> Next {
         let Some(client) = responses.resp_client.get() else { return Next::Reply(Reply::Refused(internal_error())) };
-        let scope = session.scope();
-        client.set_scope(scope);
-        let Self { store, all_keys, server_info, scripts, slow_log, waiting, .. } = self;
+        let Self { store, all_keys, server_info, scripts, slow_log, waiting, monitors, .. } = self;
         let host = ConnectionHost {
             store: &**store,
             all_keys,
@@ -433,7 +460,9 @@ impl Handler {
             scripts,
             slow_log,
             waiting,
+            monitors,
             session,
+            rights: &rights,
             client,
             responses,
             deferrable: Cell::new(None),
@@ -469,7 +498,7 @@ impl Handler {
                 return Next::Reply(result.map_or_else(Reply::Failed, encode));
             }
         };
-        let mut batch = batch.with_channels(&waiting.channels).within(scope);
+        let mut batch = batch.with_channels(&waiting.channels).within(rights);
         batch.set_client(client.id);
         if let Some(attempt) = attempt {
             batch.set_attempt(attempt);
@@ -505,6 +534,21 @@ impl Handler {
         if write_coalescer::is_due(now) {
             self.writes.commit();
         }
+    }
+}
+
+impl Viewer for Session {
+    fn rights(&self) -> Rights {
+        Self::rights(self)
+    }
+}
+
+/// The question to all members that answers a section of `info`; `None` for a section about this server.
+fn question_for(section: &str) -> Option<Question> {
+    match section {
+        slow::SECTION => Some(Question::SlowLog),
+        LOADS_SECTION => Some(Question::Load),
+        _ => None,
     }
 }
 

@@ -40,7 +40,6 @@ use registry::Builder;
 pub(crate) use figures::Figures;
 pub(crate) use load::{load_section, redis_stats};
 pub(crate) use requests::{Reads, RequestMetrics, is_failure};
-pub(crate) use slow_syncs::SlowSyncs;
 pub(crate) use tls::{PlainConnection, TlsMetrics};
 
 /// The reasons for which an admin connection is closed.

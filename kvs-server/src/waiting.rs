@@ -4,6 +4,7 @@
 //! Invariant: the threads that commit only mark and wake a connection. The connection's own task does the rest.
 
 pub(crate) mod arrivals;
+pub(crate) mod monitor;
 pub(crate) mod waiters;
 pub(crate) mod watcher;
 pub(crate) mod written_holds;

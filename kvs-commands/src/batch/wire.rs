@@ -4,6 +4,7 @@
 //! Invariant: an unknown field is an error, because a leader that ignored it would run another batch than was sent.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use kvs_engine::database::DATABASES;
 use kvs_protocol::resp::Version;
@@ -14,6 +15,8 @@ use super::step::Step;
 use crate::command::Command;
 use crate::depth::DEPTH;
 use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
+use crate::rights::{Rights, Rules};
+use crate::rule_reader::read_rules;
 use crate::scope::Scope;
 use crate::table::messages::{NOTE, WANTS_REMOVALS};
 use crate::table::{self, flushes, keys::FLUSH_KEYS, listing};
@@ -21,9 +24,11 @@ use crate::table::{self, flushes, keys::FLUSH_KEYS, listing};
 /// A member of 0.9.0 puts one of these words before a command that has an [atomic form](listing::atomic_form).
 const ATOMIC: &[u8] = b"ATOMIC";
 const REPORT: &[u8] = b"REPORT";
-/// Precedes the words of a script or a report whose client is limited to some databases, with the bits of that
-/// [`Scope`].
+/// Precedes the words of a script or a report whose client has limits, with the bits of its [`Scope`].
 const WITHIN: &[u8] = b"WITHIN";
+/// The first step of a batch that [needs](Command::needs_rules) the rules of its client, with their fields as JSON. It
+/// looks like a command, so that a leader which can't enforce them refuses the batch as too new.
+const RULES: &[u8] = b"RULES";
 
 /// The watched keys of a transaction, each with its version.
 type Watched = Vec<(Vec<u8>, u64)>;
@@ -57,14 +62,18 @@ impl<I: Iterator<Item: Serialize> + Clone> Serialize for Sequence<I> {
     }
 }
 
-/// A step, and the scope that it names. The step is `None` for an unknown command.
-struct ReadStep(Option<Step>, Option<Scope>);
+/// What a [`WireStep`] stands for.
+enum ReadStep {
+    /// A step, and the scope that it names.
+    Step(Step, Option<Scope>),
+    Rules(Arc<Rules>),
+    /// A command or a rule of a newer member.
+    Unknown,
+}
 
 impl<'de> Deserialize<'de> for ReadStep {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut scope = None;
-        let step = step_of(WireStep::deserialize(deserializer)?, &mut scope);
-        Ok(Self(step, scope))
+        Ok(read_step(WireStep::deserialize(deserializer)?).unwrap_or(Self::Unknown))
     }
 }
 
@@ -80,9 +89,14 @@ pub(super) fn encode(
     steps: &[Step],
     watched: Option<&[(Vec<u8>, u64)]>,
     version: Version,
-    scope: Scope,
+    rights: &Rights,
 ) -> Box<RawValue> {
-    let bits = (!scope.covers(Scope::DATABASES)).then(|| scope.to_bits().to_string());
+    let needs_rules = || steps.iter().filter_map(Step::command).any(Command::needs_rules);
+    let rules = rights.rules.as_ref().filter(|_| needs_rules());
+    let rules = rules.map(|rules| serde_json::to_vec(&rules.fields).expect("texts can be written as JSON"));
+    let rules = rules.iter().map(|fields| WireStep::Command { db: 0, words: vec![text(RULES), text(fields)] });
+
+    let bits = (!rights.scope.covers(Scope::STORE)).then(|| rights.scope.to_bits().to_string());
     let steps = steps.iter().map(|step| match step {
         Step::Command(command) => {
             let is_report = listing::is_report(command.row);
@@ -96,45 +110,58 @@ pub(super) fn encode(
     let batch = WireBatch {
         resp: version.number(),
         watched: watched.map(|watched| watched.iter().map(|(key, version)| (text(key), *version)).collect()),
-        steps: Sequence(steps),
+        steps: Sequence(rules.chain(steps)),
     };
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
 }
 
-/// The steps of a batch, its watched keys, the protocol of its reply, and the scope of its scripts.
-type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope);
+/// The steps of a batch, its watched keys, the protocol of its reply, and the rights of its client.
+type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Rights);
 
 /// The steps are `None` if a newer member has sent a command that this version does not know.
 pub(super) fn decode(json: &RawValue) -> Result<Decoded, String> {
-    let WireBatch::<Vec<ReadStep>> { resp, watched, steps } =
+    let WireBatch::<Vec<ReadStep>> { resp, watched, steps: read_steps } =
         serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
-    let scope = steps.iter().rev().find_map(|ReadStep(_, scope)| *scope).unwrap_or(Scope::ALL);
-    let steps = steps.into_iter().map(|ReadStep(step, _)| step).collect();
+    let version = if resp == 3 { Version::Three } else { Version::Two };
     let watched =
         watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
-    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope))
-}
 
-fn step_of(step: WireStep<'_>, scope: &mut Option<Scope>) -> Option<Step> {
-    match step {
-        WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
-        WireStep::Command { db, words } => {
-            let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
-            let words = match &words[..] {
-                [WITHIN, bits, words @ ..] => {
-                    *scope = Some(Scope::from_bits(str::from_utf8(bits).ok()?.parse().ok()?));
-                    words
-                }
-                words => words,
-            };
-            let ([ATOMIC | REPORT, words @ ..] | words) = words;
-            let name = *words.first().filter(|_| db < DATABASES)?;
-            let hidden = [DEPTH, FLUSH_KEYS, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD, WANTS_REMOVALS]
-                .into_iter()
-                .chain(flushes::ROWS)
-                .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
-            let row = hidden.or_else(|| table::find(words).ok())?;
-            Some(Step::Command(Command::new(listing::atomic_form(row).unwrap_or(row), db, words)))
+    let mut steps = Vec::with_capacity(read_steps.len());
+    let mut rights = Rights::of(Scope::ALL);
+    for read_step in read_steps {
+        match read_step {
+            ReadStep::Step(step, scope) => {
+                steps.push(step);
+                rights.scope = scope.unwrap_or(rights.scope);
+            }
+            ReadStep::Rules(rules) => rights.rules = Some(rules),
+            ReadStep::Unknown => return Ok((None, watched, version, rights)),
         }
     }
+    Ok((Some(steps), watched, version, rights))
+}
+
+fn read_step(step: WireStep<'_>) -> Option<ReadStep> {
+    let (database, words) = match step {
+        WireStep::Reply(Text(reply)) => return Some(ReadStep::Step(Step::Reply(reply.into_owned()), None)),
+        WireStep::Command { db, words } => (db, words),
+    };
+    let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
+    let (scope, words) = match &words[..] {
+        [RULES, fields] => return Some(ReadStep::Rules(read_rules(serde_json::from_slice(fields).ok()?).ok()?.into())),
+        [WITHIN, bits, words @ ..] => (Some(Scope::from_bits(str::from_utf8(bits).ok()?.parse().ok()?)), words),
+        words => (None, words),
+    };
+    Some(ReadStep::Step(Step::Command(command_of(database, words)?), scope))
+}
+
+fn command_of(database: u8, words: &[&[u8]]) -> Option<Command> {
+    let ([ATOMIC | REPORT, words @ ..] | words) = words;
+    let name = *words.first().filter(|_| database < DATABASES)?;
+    let hidden = [DEPTH, FLUSH_KEYS, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD, WANTS_REMOVALS]
+        .into_iter()
+        .chain(flushes::ROWS)
+        .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
+    let row = hidden.or_else(|| table::find(words).ok())?;
+    Some(Command::new(listing::atomic_form(row).unwrap_or(row), database, words))
 }

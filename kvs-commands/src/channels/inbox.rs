@@ -12,7 +12,7 @@ use kvs_protocol::resp::Version;
 
 use super::unconfirmed::{Span, Unconfirmed};
 use crate::limits::{MAX_HELD_MESSAGE_BYTES, MAX_LAG_BYTES};
-use crate::scope::Scope;
+use crate::rights::Rights;
 
 /// Replaces [`MAX_LAG_BYTES`] while the messages of all subscribers take twice their limit.
 const SHORT_LAG_BYTES: usize = 256 * 1024;
@@ -56,6 +56,16 @@ pub enum Loss {
     Lag,
     /// This member has installed a snapshot, and has skipped the messages before it.
     Gap,
+    /// The client's token no longer permits one of its subscriptions.
+    Forbidden,
+}
+
+/// The name that a client's token must permit, for the client to receive a message.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Needed<'a> {
+    Nothing,
+    Channel(&'a [u8]),
+    Key { database: u8, name: &'a [u8] },
 }
 
 /// The frames that wait for one connection.
@@ -77,8 +87,7 @@ struct State {
     unread_bytes: usize,
     loss: Option<Loss>,
     waker: Option<Waker>,
-    /// The databases whose notifications the subscriber may receive.
-    scope: Scope,
+    rights: Rights,
 }
 
 impl State {
@@ -147,14 +156,19 @@ impl Inbox {
         Poll::Pending
     }
 
-    pub(crate) fn set_scope(&self, scope: Scope) {
-        self.lock().scope = scope;
+    pub(crate) fn set_rights(&self, rights: &Rights) {
+        self.lock().rights.clone_from(rights);
     }
 
-    /// Adds a message, if the subscriber has the scope that it needs.
-    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope, span: Span) {
+    /// Adds a message, if the subscriber has the right that it needs.
+    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Needed, span: Span) {
         let mut state = self.lock();
-        if !state.scope.covers(needed) {
+        let is_permitted = match needed {
+            Needed::Nothing => true,
+            Needed::Channel(name) => state.rights.permit_channel(name),
+            Needed::Key { database, name } => state.rights.permit_key_in(database, name),
+        };
+        if !is_permitted {
             return;
         }
         let max_bytes = if frame.held_bytes() > 2 * MAX_HELD_MESSAGE_BYTES { SHORT_LAG_BYTES } else { MAX_LAG_BYTES };
@@ -222,7 +236,7 @@ mod tests {
     fn a_message_is_held_once_and_leaves_in_pieces() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 2].map(|()| Inbox::default()));
         let frame = Frame::of_message(b"*1\r\n$4\r\nnews\r\n".to_vec(), &held_bytes);
-        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING, Span::default()));
+        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Needed::Nothing, Span::default()));
         drop(frame);
         for inbox in &inboxes {
             assert_eq!(held_bytes.load(Ordering::Relaxed), 14);
@@ -239,7 +253,7 @@ mod tests {
     fn the_subscribers_of_different_channels_share_one_limit() {
         let (held_bytes, inboxes) = (Arc::default(), [(); 40].map(|()| Inbox::default()));
         for inbox in inboxes.iter().cycle().take(4 * inboxes.len()) {
-            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING, Span::default());
+            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Needed::Nothing, Span::default());
         }
         assert!(held_bytes.load(Ordering::Relaxed) <= 2 * MAX_HELD_MESSAGE_BYTES);
         assert!(inboxes.iter().all(|inbox| inbox.loss() == Some(Loss::Lag) && inbox.holds_scarce_memory()));

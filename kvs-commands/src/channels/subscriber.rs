@@ -9,12 +9,12 @@ use kvs_engine::feed::{Direction, SubscriptionChange};
 use kvs_protocol::resp::Version;
 
 use super::change::{Change, Later, report};
-use super::inbox::Inbox;
+use super::inbox::{Inbox, Loss};
 use super::{Channels, Topic};
 use crate::encoding::write_value;
 use crate::limits::MAX_SUBSCRIBED_BYTES;
 use crate::registrations::{Registration, Registrations};
-use crate::scope::Scope;
+use crate::rights::Rights;
 use crate::value::{Failure, Result, Value};
 
 const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
@@ -42,9 +42,14 @@ pub struct Subscriber {
 }
 
 impl Subscriber {
-    pub(crate) fn new(number: u64, channels: Arc<Channels>, registrations: Arc<Registrations>, scope: Scope) -> Self {
+    pub(crate) fn new(
+        number: u64,
+        channels: Arc<Channels>,
+        registrations: Arc<Registrations>,
+        rights: &Rights,
+    ) -> Self {
         let inbox = Arc::<Inbox>::default();
-        inbox.set_scope(scope);
+        inbox.set_rights(rights);
         Self {
             number,
             channels,
@@ -59,6 +64,18 @@ impl Subscriber {
     /// The messages and confirmations for the connection.
     pub fn inbox(&self) -> &Inbox {
         &self.inbox
+    }
+
+    /// Applies new rights. As in Redis, the client is disconnected if they forbid one of its subscriptions.
+    pub(crate) fn set_rights(&self, rights: &Rights) {
+        self.inbox.set_rights(rights);
+
+        let names = self.names();
+        let is_permitted =
+            |topic: Topic, name: &[u8]| rights.permit_command(topic.command()) && topic.is_permitted(name, rights);
+        if !TOPICS.into_iter().all(|topic| names[topic as usize].iter().all(|name| is_permitted(topic, name))) {
+            self.inbox.lose(Loss::Forbidden);
+        }
     }
 
     /// The memory of the subscriptions, in bytes.

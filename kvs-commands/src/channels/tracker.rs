@@ -5,12 +5,11 @@ use std::sync::Arc;
 use kvs_protocol::resp::Version;
 
 use super::Channels;
-use super::inbox::{Frame, Inbox};
+use super::inbox::{Frame, Inbox, Needed};
 use super::tracking::{Courier, Receiver};
 use super::unconfirmed::Span;
 use crate::encoding::write_value;
 use crate::registrations::{Registration, Registrations};
-use crate::scope::Scope;
 use crate::value::{Result, Value};
 
 /// The channel on which a client of RESP2 receives invalidations.
@@ -86,7 +85,7 @@ impl Drop for Tracker {
 }
 
 impl Courier for Channels {
-    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Scope) {
+    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Needed) {
         let push = |inbox: &Inbox, span, start: &[&[u8]], version| {
             let (words, mut frame) = (start.iter().copied().map(Value::bytes).chain([keys.clone()]), Vec::new());
             write_value(&mut frame, &Value::Array(words.collect()), version);

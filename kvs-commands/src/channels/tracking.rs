@@ -13,8 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_engine::database::split;
 use kvs_engine::feed::Event;
 
-use super::inbox::{Inbox, Loss};
-use crate::scope::Scope;
+use super::inbox::{Inbox, Loss, Needed};
 use crate::value::Value;
 
 /// The memory of the remembered keys, in bytes. Beyond it, a sixteenth of them is invalidated.
@@ -54,7 +53,7 @@ pub(crate) enum Receiver {
 /// Delivers invalidations.
 pub(super) trait Courier {
     /// Sends a list of keys, or nil for all keys, if the receiver has the `needed` rights.
-    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Scope);
+    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Needed);
 }
 
 impl Tracking {
@@ -108,7 +107,7 @@ impl Tracking {
     pub(super) fn invalidate_all(&self, courier: &dyn Courier) {
         let mut table = self.lock();
         (table.readers, table.bytes) = (HashMap::new(), 0);
-        table.receivers.values().for_each(|receiver| courier.deliver(receiver, &Value::Nil, Scope::NOTHING));
+        table.receivers.values().for_each(|receiver| courier.deliver(receiver, &Value::Nil, Needed::Nothing));
     }
 
     /// Disconnects the receivers of pushes, because the server has skipped changes.
@@ -140,7 +139,7 @@ impl Table {
         let follows = |prefixes: &[Vec<u8>]| has_changed && prefixes.iter().any(|prefix| key.starts_with(prefix));
         let followers = self.prefixes.iter().filter(|(_, prefixes)| follows(prefixes)).map(|(number, _)| number);
         for receiver in readers.iter().chain(followers).filter_map(|number| self.receivers.get(number)) {
-            courier.deliver(receiver, &Value::strings([key]), Scope::database(database));
+            courier.deliver(receiver, &Value::strings([key]), Needed::Key { database, name: key });
         }
     }
 }
@@ -152,7 +151,7 @@ mod tests {
     use super::*;
 
     impl Courier for Cell<usize> {
-        fn deliver(&self, _: &Receiver, _: &Value, _: Scope) {
+        fn deliver(&self, _: &Receiver, _: &Value, _: Needed) {
             self.set(self.get() + 1);
         }
     }

@@ -13,6 +13,7 @@ use crate::args::Key;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::encoding::to_outcome;
+use crate::rights::UNLIMITED;
 use crate::row::QueueUse;
 use crate::value::{Result, Value};
 
@@ -114,6 +115,8 @@ fn hold(command: &Command, id: u64, reply: &Value, draft: &mut Draft) -> Result<
     let receipt = Receipt::new(queue, draft.now(), id, content, place);
     let queue = &receipt.queue;
 
+    // The index belongs to the server, and no token with `keys` permits it.
+    draft.rights = &UNLIMITED;
     draft.may_use_reserve(true);
     draft.hash(&Key::new(queue.database, &queue.held()))?.insert(receipt.field.as_bytes(), content)?;
     let mut index = draft.hash(&Key::new(queue.database, INDEX))?;

@@ -3,17 +3,20 @@
 use std::borrow::Cow;
 
 use kvs_engine::database::split;
-use kvs_protocol::Verb;
 use kvs_protocol::names::Role;
+use kvs_protocol::{Verb, WireError};
 
 use crate::command::Command;
 use crate::host::Host;
-use crate::json::row_of;
+use crate::json::{self, row_of};
 use crate::label::Label;
 use crate::lua::Scripts;
 use crate::replies::Format;
+use crate::rights::Rights;
 use crate::row::{Control, Flag, Pace};
 use crate::scope::Scope;
+use crate::statistics::CommandId;
+use crate::table;
 use crate::value::{Failure, Result, Value};
 
 /// A longer request is not rehearsed, because running it twice could take longer than reading its pages.
@@ -60,6 +63,12 @@ impl Request {
         Self::Refused(Failure::invalid(message))
     }
 
+    /// `MONITOR`, whose rights a client needs for as long as it monitors.
+    #[must_use]
+    pub fn monitor() -> Self {
+        Self::Command(Command::new(const { table::named("monitor") }, 0, &[b"MONITOR"]))
+    }
+
     /// The label of the metrics, and the number of requests that they count: one for each key of MGET, EXISTS and DEL.
     #[inline]
     #[must_use]
@@ -104,11 +113,23 @@ impl Request {
     pub fn scope(&self) -> Scope {
         match self {
             Self::Verb(Verb::Ping | Verb::Auth { .. } | Verb::Info { .. }, _) => Scope::NOTHING,
-            Self::Verb(Verb::Backup | Verb::Log(_) | Verb::Compact(_), _) => Scope::DATABASES,
+            Self::Verb(Verb::Backup | Verb::Log(_) | Verb::Compact(_), _) => Scope::STORE,
             Self::Verb(Verb::Forfeit, _) => Scope::ALL,
             Self::Verb(Verb::Clear { .. }, database) => Scope::database(*database).and(Scope::FLUSH),
             Self::Verb(_, database) => Scope::database(self.key_of_verb().map_or(*database, |key| split(key).0)),
             _ => self.commands().iter().map(Command::scope).fold(Scope::NOTHING, Scope::and),
+        }
+    }
+
+    /// Checks the commands of the request, and the keys and channels that they name, against the rules of a token.
+    /// `sent_as` is the Redis command that has become a verb.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Forbidden`](kvs_protocol::ErrorCode::Forbidden).
+    pub fn check_rules(&self, sent_as: Option<CommandId>, rights: &Rights) -> std::result::Result<(), WireError> {
+        match self {
+            Self::Verb(verb, _) => json::rules::check(verb, sent_as, rights),
+            _ => self.commands().iter().try_for_each(|command| command.check_rules(rights)),
         }
     }
 

@@ -65,22 +65,29 @@ fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `RANDOMKEY`.
 fn randomkey(host: &dyn Host, args: Args) -> Result<Value> {
+    // The permitted keys may be far apart, and short pages would take long to find one.
+    if host.rights().limit_keys() {
+        return random_of_all(host, args.database);
+    }
+
     let read_page = |cursor| {
         let (keys, next) = host.scan(args.database, b"", cursor, DEFAULT_COUNT)?;
         Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
     };
     match random_key::near(Cursor::random_number(fastrand::u64(..)), read_page) {
         // An engine with sorted keys has no random cursors.
-        Err(failure) if failure.code == ErrorCode::InvalidRequest => {
-            let mut choice = RandomKey::default();
-            host.visit_keys(args.database, &mut |key| {
-                choice.offer(key);
-                true
-            })?;
-            Ok(choice.into_reply())
-        }
+        Err(failure) if failure.code == ErrorCode::InvalidRequest => random_of_all(host, args.database),
         result => result,
     }
+}
+
+fn random_of_all(host: &dyn Host, database: u8) -> Result<Value> {
+    let mut choice = RandomKey::default();
+    host.visit_keys(database, &mut |key| {
+        choice.offer(key);
+        true
+    })?;
+    Ok(choice.into_reply())
 }
 
 /// `DBSIZE`.

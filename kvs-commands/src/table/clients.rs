@@ -4,7 +4,7 @@ use super::other_clients::{kill, list, unblock};
 use super::tracking;
 use crate::args::{Args, lower, quoted};
 use crate::client_query::describe;
-use crate::clients::TOKEN_NAME;
+use crate::clients::{TOKEN_NAME, TOTALS};
 use crate::host::Host;
 use crate::limits::MAX_NAME_BYTES;
 use crate::row::{
@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Row] = &[
         connection_row("client|info", 2, OPEN, info, "Describes the connection."),
         group_row("client|kill (address | (filter value)...)", -3, MANAGE, kill,
             "Closes the connections that match filters.").audited().pace(Pace::AsksMembers)
-            .needs(Permission::Fixed(Scope::DATABASES)),
+            .needs(Permission::Fixed(Scope::STORE)),
         group_row("client|list [filter value]...", -2, INSPECT, list,
             "Describes the connections that match filters.").pace(Pace::AsksMembers),
         connection_row("client|no-evict (ON | OFF)", 3, OPEN, switch, "Has no effect, because no client is evicted."),
@@ -38,7 +38,8 @@ pub(super) const ROWS: &[Row] = &[
             tracking::tracking, "Reports the changes of keys that the client caches.").control(Control::Tracking),
         connection_row("client|trackinginfo", 2, INSPECT, tracking::info, "Returns the options of CLIENT TRACKING."),
         group_row("client|unblock id [TIMEOUT | ERROR]", -3, MANAGE, unblock,
-            "Ends the wait of a blocked connection.").audited().pace(Pace::AsksMembers),
+            "Ends the wait of a blocked connection.").audited().pace(Pace::AsksMembers)
+            .needs(Permission::Fixed(Scope::ALL_NAMES)),
     ], "Names, describes and closes connections."),
 ];
 
@@ -87,7 +88,7 @@ fn set_info(host: &dyn Host, mut args: Args) -> Result<Value> {
 /// `CLIENT INFO`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
     // Some client libraries refuse a reply with an unknown field.
-    let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME);
+    let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME && !TOTALS.contains(name));
     Ok(Value::report(describe(fields.collect(), Some(args.command))))
 }
 

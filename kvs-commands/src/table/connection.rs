@@ -20,9 +20,9 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("echo message", 2, OPEN, Run::Pure(|mut args| Ok(Value::bytes(args.word()))),
         "Returns the given message.").covers(Coverage::Connection),
     connection_row("hello [version [AUTH user token] [SETNAME name]]", -1, OPEN, hello,
-        "Selects version 2 or 3 of the protocol.").control(Control::Hello),
+        "Selects version 2 or 3 of the protocol.").control(Control::Hello).secrets(),
     connection_row("auth [user] token", -2, OPEN, auth, "Authenticates the connection.")
-        .control(Control::Auth).label(Label::Auth),
+        .control(Control::Auth).label(Label::Auth).secrets(),
     connection_row("select database", 2, OPEN, ok, "Selects a database from 0 to 15.").control(Control::Select)
         .needs(Permission::ByWords(|_, words| Scope::named(words[1]))),
     connection_row("reset", 1, OPEN, reset, "Resets the state of the connection.")
@@ -122,6 +122,7 @@ fn authenticate(host: &dyn Host, user: Option<&[u8]>, password: &[u8]) -> Result
 fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     host.unwatch();
     host.client().end_tracking();
+    host.client().set_monitoring(false);
     host.client().set_version(Version::Two);
     host.client().names().connection.clear();
     let reply = Value::status("RESET");

@@ -24,9 +24,9 @@ pub(super) const ROWS: &[Row] = &[
         "Calls a function that has the flag no-writes.").script(ScriptName::Function),
     parent_row("function", &[
         row("function|load [REPLACE] code", -3, LOAD, ANY_KEY, load, "Stores a library; returns its name.").audited()
-            .needs(Permission::Fixed(Scope::DATABASES)),
+            .needs(Permission::Fixed(Scope::STORE)),
         row("function|delete library", 3, UNLOAD, ANY_KEY, delete, "Removes a library.").audited()
-            .needs(Permission::Fixed(Scope::DATABASES)),
+            .needs(Permission::Fixed(Scope::STORE)),
         row("function|flush [ASYNC | SYNC]", -2, UNLOAD, ANY_KEY, flush, "Removes all libraries.").audited()
             .needs(Permission::Fixed(Scope::ALL)),
         row("function|list [LIBRARYNAME pattern] [WITHCODE]", -2, INSPECT, ANY_KEY, list, "Describes libraries."),
@@ -109,7 +109,7 @@ fn dump(draft: &mut Draft, _: Args) -> Result<Value> {
 
 fn scope_of_restore(_: u8, words: &[&[u8]]) -> Scope {
     let flushes = words.get(3).is_some_and(|policy| policy.eq_ignore_ascii_case(b"flush"));
-    if flushes { Scope::ALL } else { Scope::DATABASES }
+    if flushes { Scope::ALL } else { Scope::STORE }
 }
 
 /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`.

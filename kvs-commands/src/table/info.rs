@@ -47,7 +47,7 @@ fn info(host: &dyn Host, args: Args) -> Result<Value> {
     let clients = Arc::clone(&host.client().all);
     let report = Report { sections: host.info(), clients };
     let databases = if wanted.has("keyspace") { host.databases(wanted.is_only_keyspace())? } else { None };
-    Ok(reply(&wanted, report, databases.map(|all| keyspace(&all, host.client().scope()))))
+    Ok(reply(&wanted, report, databases.map(|all| keyspace(&all, host.rights().scope))))
 }
 
 /// `INFO [section ...]` in a transaction or a script. It describes the server that runs the request.
@@ -66,7 +66,7 @@ pub(super) fn on_draft(draft: &mut Draft, args: Args) -> Result<Value> {
     } else {
         None
     };
-    Ok(reply(&wanted, report, databases.map(|all| keyspace(&all, draft.scope))))
+    Ok(reply(&wanted, report, databases.map(|all| keyspace(&all, draft.rights.scope))))
 }
 
 /// A member can lead its group for a moment before and after it serves clients. The code undoes the whole request.
@@ -77,7 +77,7 @@ fn not_serving() -> Failure {
 
 /// The databases of the client. With an index, their keys are counted, and the other figures come from `estimates`.
 fn current_databases(draft: &mut Draft, estimates: &[DatabaseStats]) -> Result<Vec<DatabaseStats>> {
-    let scope = draft.scope;
+    let scope = draft.rights.scope;
     let mut databases = Vec::new();
     for database in (0..DATABASES).filter(|database| scope.covers(Scope::database(*database))) {
         let Some(keys) = draft.count_keys(database)? else {

@@ -62,7 +62,7 @@ fn dbsize(draft: &mut Draft, args: Args) -> Result<Value> {
 /// `RANDOMKEY`.
 fn randomkey(draft: &mut Draft, args: Args) -> Result<Value> {
     let database = args.database;
-    if draft.page_of_names(database, 0, 1)?.is_none() {
+    if draft.rights.limit_keys() || draft.page_of_names(database, 0, 1)?.is_none() {
         let mut choice = RandomKey::default();
         draft.names(database, |_| true)?.into_iter().for_each(|name| choice.offer(name));
         return Ok(choice.into_reply());

@@ -12,20 +12,26 @@ use crate::draft::Draft;
 use crate::encoding::to_outcome;
 use crate::host::Host;
 use crate::label::Label;
+use crate::rights::Rights;
 use crate::row::Control::{Quit, Reset, Subscribe};
-use crate::row::{Coverage, INSPECT, NO_DATABASE, OPEN, PUBLISH, Permission, Row, Run, group_row, parent_row, row};
+use crate::row::{
+    Coverage, INSPECT, NO_DATABASE, NamedChannels, OPEN, PUBLISH, Permission, Row, Run, group_row, parent_row, row,
+};
 use crate::scope::Scope;
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("publish channel message", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a channel.")
-        .needs(Permission::ByWords(scope_of_publish)),
+        .needs(Permission::ByWords(scope_of_publish)).channels(NamedChannels::First),
     row("spublish channel message", 3, PUBLISH, NO_KEY, publish,
-        "Sends a message to the subscribers of a shard channel.").needs(NO_DATABASE).shard_channels(ONE_KEY),
-    subscription("subscribe channel...", -2, subscribe, "Subscribes to channels."),
-    subscription("psubscribe pattern...", -2, subscribe, "Subscribes to the channels that match patterns."),
-    subscription("ssubscribe channel...", -2, subscribe, "Subscribes to shard channels.").shard_channels(ALL_KEYS),
+        "Sends a message to the subscribers of a shard channel.").needs(NO_DATABASE).shard_channels(ONE_KEY)
+        .channels(NamedChannels::First),
+    subscription("subscribe channel...", -2, subscribe, "Subscribes to channels.").channels(NamedChannels::All),
+    subscription("psubscribe pattern...", -2, subscribe, "Subscribes to the channels that match patterns.")
+        .channels(NamedChannels::Patterns),
+    subscription("ssubscribe channel...", -2, subscribe, "Subscribes to shard channels.").shard_channels(ALL_KEYS)
+        .channels(NamedChannels::All),
     subscription("unsubscribe [channel]...", -1, unsubscribe, "Ends subscriptions to channels."),
     subscription("punsubscribe [pattern]...", -1, unsubscribe, "Ends subscriptions to patterns."),
     subscription("sunsubscribe [channel]...", -1, unsubscribe, "Ends subscriptions to shard channels.")
@@ -62,7 +68,7 @@ const SUBSCRIBER_PING: &Row =
 const fn inspection(
     usage: &'static str,
     arity: i64,
-    run: fn(&Channels, Args) -> Result<Value>,
+    run: fn(&Channels, &Rights, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
     Row::new(usage, arity, INSPECT, Run::Channels(run), summary).covers(Coverage::Group)
@@ -105,8 +111,7 @@ fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let channel = topic.listed(name);
     draft.check_key(&channel)?;
     if topic == Shard && draft.scripts.shards.get().is_some_and(|shards| shards.is_split()) {
-        // The engine refuses the read if the slot belongs to another shard.
-        draft.kind_of(0, name)?;
+        draft.check_slot(name)?;
     }
     if channel.starts_with(HIDDEN) {
         return Err(Failure::invalid("shard channels that begin with \\0 are reserved"));
@@ -116,10 +121,10 @@ fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Ok(Value::count(receivers))
 }
 
-/// A message on a channel of the keyspace would pass for a notification about any database.
+/// A message on a channel of the keyspace would pass for a notification about any key.
 fn scope_of_publish(_: u8, words: &[&[u8]]) -> Scope {
     let is_of_keyspace = words[1].starts_with(b"__keyspace@") || words[1].starts_with(b"__keyevent@");
-    if is_of_keyspace { Scope::DATABASES } else { Scope::NOTHING }
+    if is_of_keyspace { Scope::STORE } else { Scope::NOTHING }
 }
 
 fn note(draft: &mut Draft, mut args: Args) -> Result<Value> {
@@ -136,6 +141,7 @@ fn subscribe(host: &dyn Host, mut args: Args) -> Result<Value> {
     if let Some(shards) = client.shards().filter(|_| topic == Shard) {
         names.iter().try_for_each(|name| shards.check_owner(name))?;
     }
+    client.set_rights(host.rights());
     let subscriber = client.subscriber_of(host.channels());
     subscriber.subscribe(args.command, topic, names, client.version(), || reply_later(host, OK))?;
     Ok(OK)
@@ -155,23 +161,29 @@ pub(super) fn reply_later(host: &dyn Host, reply: Value) -> Option<Later> {
 }
 
 /// `PUBSUB CHANNELS [pattern]` and `PUBSUB SHARDCHANNELS`.
-fn channels(channels: &Channels, mut args: Args) -> Result<Value> {
+fn channels(channels: &Channels, rights: &Rights, mut args: Args) -> Result<Value> {
     let pattern = if args.rest().is_empty() { None } else { Some(args.pattern()?) };
     args.end()?;
-    let mut names = channels.names(topic_of(args.command));
+    let mut names = permitted_names(channels, topic_of(args.command), rights);
     names.retain(|name| pattern.as_ref().is_none_or(|pattern| pattern.matches(name)));
     Ok(Value::strings(names))
 }
 
 /// `PUBSUB NUMPAT`.
-fn count_patterns(channels: &Channels, _: Args) -> Result<Value> {
-    Ok(Value::count(channels.names(Pattern).len()))
+fn count_patterns(channels: &Channels, rights: &Rights, _: Args) -> Result<Value> {
+    Ok(Value::count(permitted_names(channels, Pattern, rights).len()))
+}
+
+fn permitted_names(channels: &Channels, topic: Topic, rights: &Rights) -> Vec<Vec<u8>> {
+    channels.names(topic).into_iter().filter(|name| topic.is_permitted(name, rights)).collect()
 }
 
 /// `PUBSUB NUMSUB [channel ...]` and `PUBSUB SHARDNUMSUB`.
-fn count_subscribers(channels: &Channels, args: Args) -> Result<Value> {
+fn count_subscribers(channels: &Channels, rights: &Rights, args: Args) -> Result<Value> {
     let topic = topic_of(args.command);
-    let pair = |name: &[u8]| [Value::bytes(name), Value::count(channels.subscribers_of(&topic.listed(name)))];
+    let count =
+        |name: &[u8]| if rights.permit_channel(name) { channels.subscribers_of(&topic.listed(name)) } else { 0 };
+    let pair = |name: &[u8]| [Value::bytes(name), Value::count(count(name))];
     Ok(Value::Array(args.flat_map(pair).collect()))
 }
 

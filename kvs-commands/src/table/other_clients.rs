@@ -32,7 +32,7 @@ pub(super) fn kill(host: &dyn Host, args: Args) -> Result<Value> {
     }
 }
 
-/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`. A token with limits reaches only the clients of its databases.
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`. A token with `databases` reaches only the clients of its databases.
 pub(super) fn unblock(host: &dyn Host, mut args: Args) -> Result<Value> {
     let number = args.integer()?;
     let with_error = match args.option().as_deref() {
@@ -41,7 +41,7 @@ pub(super) fn unblock(host: &dyn Host, mut args: Args) -> Result<Value> {
         Some(_) => return Err(Failure::invalid("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
     };
     args.end()?;
-    let databases = (0..DATABASES).filter(|database| host.client().scope().covers(Scope::database(*database)));
+    let databases = (0..DATABASES).filter(|database| host.rights().scope.covers(Scope::database(*database)));
     let filters = vec![one_of("id", [number]), one_of("db", databases)];
     run(host, Action::Unblock { with_error }, filters, |lines| Ok(Value::flag(!lines.is_empty())))
 }

@@ -1,4 +1,4 @@
-//! Implements the commands about the server's settings, clock, slow log and replicas.
+//! Implements the commands about the server's settings, clock, traffic, slow log and replicas.
 
 use std::time::UNIX_EPOCH;
 
@@ -8,7 +8,10 @@ use crate::args::Args;
 use crate::channels::notifications::Classes;
 use crate::host::{Host, SlowEntry};
 use crate::limits::SLOW_LOG_ENTRIES;
-use crate::row::{Coverage, INSPECT, MANAGE, OPEN, Pace, Row, Run, group_row, member_row, parent_row};
+use crate::row::{
+    Control, Coverage, INSPECT, MANAGE, OPEN, Pace, Permission, Row, Run, group_row, member_row, parent_row,
+};
+use crate::scope::Scope;
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -21,12 +24,13 @@ pub(super) const ROWS: &[Row] = &[
         "Returns whether this server, and how many replicas, have every acknowledged write on their disks."),
     Row::new("role", 1, INSPECT, Run::Pure(role), "Returns the role master, because every member accepts writes.")
         .covers(Coverage::Group),
+    group_row("monitor", 1, MANAGE, monitor, "Streams the requests that all members receive.").audited()
+        .control(Control::Monitor).pace(Pace::AsksMembers).needs(Permission::Fixed(Scope::STORE)),
     parent_row("config", &[
         group_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
         member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats.").audited(),
         group_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
-            .audited()
-            .pace(Pace::NeedsGroup),
+            .audited().secrets().pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
         member_row("slowlog|get [count]", -2, INSPECT, slow_requests, "Returns the latest slow requests.")
@@ -79,6 +83,15 @@ fn wait_for_disks(host: &dyn Host, mut args: Args) -> Result<Value> {
 /// `ROLE`.
 fn role(_: Args) -> Result<Value> {
     Ok(Value::Array(vec![Value::bytes("master"), Value::Integer(0), Value::Array(Vec::new())]))
+}
+
+/// `MONITOR`.
+fn monitor(host: &dyn Host, _: Args) -> Result<Value> {
+    if !host.client().is_monitoring() {
+        host.client().set_monitoring(true);
+        host.monitor();
+    }
+    Ok(OK)
 }
 
 /// `CONFIG RESETSTAT`. The other counters of `INFO` are metrics, which must not fall.

@@ -3,7 +3,6 @@
 use crate::args::{Args, lower};
 use crate::channels::tracker::{Mode, Options, Tracker};
 use crate::channels::tracking::Receiver;
-use crate::clients::Client;
 use crate::host::Host;
 use crate::limits::{MAX_NAME_BYTES, MAX_PREFIXES};
 use crate::value::{Failure, OK, Result, Value};
@@ -31,9 +30,10 @@ pub(super) fn tracking(host: &dyn Host, mut args: Args) -> Result<Value> {
     if options.prefixes.len() > MAX_PREFIXES || options.prefixes.iter().any(|prefix| prefix.len() > MAX_NAME_BYTES) {
         return Err(excess_prefixes());
     }
+    client.set_rights(host.rights());
     let receiver = match options.redirect {
         None => client.receiver(),
-        Some(number) => receiver_of(client, number)?,
+        Some(number) => receiver_of(host, number)?,
     };
     client.track(|| Tracker::new(client.number, host.channels()), options, receiver)?;
     Ok(OK)
@@ -81,8 +81,9 @@ fn mode_of(options: &Options, named: &[Mode], before: Option<Mode>) -> std::resu
 }
 
 /// A client reaches only connections that may see no more than itself.
-fn receiver_of(own: &Client, number: u64) -> Result<Receiver> {
-    let other = own.all.list().into_iter().find(|other| other.number == number && own.scope().covers(other.scope()));
+fn receiver_of(host: &dyn Host, number: u64) -> Result<Receiver> {
+    let other =
+        host.client().all.list().into_iter().find(|other| other.number == number && other.is_within(host.rights()));
     other
         .map(|other| other.receiver())
         .ok_or_else(|| Failure::invalid("The client ID you want redirect to does not exist"))
@@ -113,7 +114,7 @@ pub(super) fn info(host: &dyn Host, args: Args) -> Result<Value> {
     let flags = options.as_ref().map_or(vec![Some("off")], |options| {
         let mode = [(Mode::Broadcast, "bcast"), (Mode::OptIn, "optin"), (Mode::OptOut, "optout")];
         let mode = mode.into_iter().find_map(|(mode, name)| (mode == options.mode).then_some(name));
-        let is_broken = options.redirect.is_some_and(|number| receiver_of(host.client(), number).is_err());
+        let is_broken = options.redirect.is_some_and(|number| receiver_of(host, number).is_err());
         vec![Some("on"), mode, options.no_loop.then_some("noloop"), is_broken.then_some("broken_redirect")]
     });
     Ok(Value::fields([

@@ -12,7 +12,7 @@ const GROUPS: &[Advice] = &[
         "save bgsave bgrewriteaof lastsave",
         "every write is on disk when it is acknowledged; for a copy, use kvs-client backup",
     ),
-    ("monitor latency", "slow requests are in SLOWLOG, and metrics are on the admin port"),
+    ("latency", "slow requests are in SLOWLOG, and metrics are on the admin port"),
     ("acl", "tokens and roles are in the server's file of tokens"),
     ("swapdb", "move the keys with MOVE"),
     (

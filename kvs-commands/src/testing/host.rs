@@ -8,8 +8,9 @@ use kvs_engine::feed::{Event, Listener, Subscriptions};
 use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Scan, Work};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
+use crate::rights::UNLIMITED;
 use crate::{
-    Batch, Channels, Client, Clients, FlushReply, FlushStep, Host, KeyPage, Report, Reporter, Scripts, Section,
+    Batch, Channels, Client, Clients, FlushReply, FlushStep, Host, KeyPage, Report, Reporter, Rights, Scripts, Section,
     SlowEntry, WatchedKey, names, wire_error,
 };
 
@@ -142,6 +143,10 @@ impl Host for TestHost {
         &self.client
     }
 
+    fn rights(&self) -> &Rights {
+        &UNLIMITED
+    }
+
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
         if token.as_bytes() == TOKEN { Ok(()) } else { Err(WireError::new(ErrorCode::Unauthenticated, "wrong token")) }
     }
@@ -162,6 +167,8 @@ impl Host for TestHost {
     fn channels(&self) -> &Arc<Channels> {
         &self.store.channels
     }
+
+    fn monitor(&self) {}
 
     fn unblock(&self, _: u64, _: bool) -> bool {
         false

@@ -18,7 +18,8 @@ fn expected(row: &Row) -> Scope {
     let parent = row.name.split('|').next().unwrap();
     match row.name {
         "flushall" | "function|flush" | "script|flush" => Scope::ALL,
-        "client|kill" | "function|delete" | "function|load" | "function|restore" => Scope::DATABASES,
+        "client|kill" | "function|delete" | "function|load" | "function|restore" | "monitor" => Scope::STORE,
+        "client|unblock" => Scope::ALL_NAMES,
         "flushdb" => OWN.and(Scope::FLUSH),
         "cluster|countkeysinslot" | "cluster|getkeysinslot" => OWN,
         // A parent only lists its subcommands.
@@ -48,8 +49,8 @@ fn some_arguments_widen_the_scope() {
         ("COPY db 5", OWN),
         ("COPY k l REPLACE Db 5 DB 6", OWN.and(other).and(Scope::database(6))),
         ("FUNCTION RESTORE payload Flush", Scope::ALL),
-        ("PUBLISH __keyspace@3__:k del", Scope::DATABASES),
-        ("PUBLISH __keyevent@3__:del k", Scope::DATABASES),
+        ("PUBLISH __keyspace@3__:k del", Scope::STORE),
+        ("PUBLISH __keyevent@3__:del k", Scope::STORE),
     ] {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         assert_eq!(Command::new(table::find(&words).unwrap(), SELECTED, &words).scope(), expected, "{line}");

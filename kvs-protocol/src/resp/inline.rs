@@ -32,14 +32,20 @@ pub(super) fn is_http(line: &[u8]) -> bool {
     words.next().is_some_and(|name| name.ends_with(b":")) || words.skip(1).last().is_some_and(is_version)
 }
 
-/// Encodes the words of a line as a RESP command; `None` if the quotes are unbalanced.
-pub(super) fn encode(line: &[u8]) -> Option<Encoded> {
+/// The words of a line, without quotes and escapes; `None` if the quotes are unbalanced.
+pub(crate) fn split_words(line: &[u8]) -> Option<Vec<Zeroizing<Vec<u8>>>> {
     let (mut words, mut rest) = (Vec::new(), line.trim_ascii());
     while !rest.is_empty() {
         let (word, after) = first_word(rest)?;
         words.push(word);
         rest = after.trim_ascii_start();
     }
+    Some(words)
+}
+
+/// Encodes the words of a line as a RESP command; `None` if the quotes are unbalanced.
+pub(super) fn encode(line: &[u8]) -> Option<Encoded> {
+    let words = split_words(line)?;
     let mut command = Encoded::default();
     write_array(&mut command, words.len());
     words.iter().for_each(|word| write_bulk(&mut command, word));

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// The name of the section that has, for each member, its section `load` and its `connectedClients`; or null.
+pub const LOADS_SECTION: &str = "loads";
+
 /// Sections by name, each with its fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]

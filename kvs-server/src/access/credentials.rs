@@ -10,14 +10,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hex::FromHex as _;
-use kvs_commands::Scope;
+use kvs_commands::{RuleFields, Rules, Scope, read_rules};
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::names::Role;
 use serde::{Deserialize, Deserializer};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
 use zeroize::Zeroizing;
 
-use super::grant::Grant;
+use super::grant::{Checks, Grant};
 use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
@@ -34,20 +34,37 @@ const GOOD_TOKEN_BYTES: usize = 16;
 const MAX_NAME_CHARS: usize = 128;
 /// Describes the format of an entry. Error messages include this text.
 const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and `token` or `sha256`, an entry of \
-    `certificates` has `name`, `role` and `dns` or `uri`; both may have `databases` (a list of numbers) and `flush: false`";
+    `certificates` has `name`, `role` and `dns` or `uri`; both may have `databases` (a list of numbers), \
+    `flush: false`, and `keys`, `channels` and `commands` (lists of texts)";
 
 /// The name of an entry, as the logs show it.
 type Name = Option<Arc<str>>;
+
+/// An entry of the file, without its token or the name of its certificate.
+pub(super) struct Entry {
+    pub(super) grant: Grant,
+    pub(super) rules: Option<Arc<Rules>>,
+    pub(super) name: Name,
+}
+
+impl Entry {
+    const UNLIMITED: Self = Self { grant: Grant::ALL, rules: None, name: None };
+
+    /// A client with several entries has the rights of the one with the highest rank. They are never combined.
+    pub(super) const fn rank(&self) -> u32 {
+        Grant::pack(Some(self.grant))
+    }
+}
 
 /// The tokens and certificates that the server accepts, each with its rights.
 #[derive(Default)]
 pub(crate) struct Credentials {
     /// The digests of the tokens, in the order of the file.
-    tokens: Vec<(Digest, Grant, Name)>,
+    tokens: Vec<(Digest, Entry)>,
     /// DNS names and URIs of certificates.
-    certificates: Vec<(String, Grant, Name)>,
+    certificates: Vec<(String, Entry)>,
     /// The rights of every client certificate that the CA has signed. It is set only if no token file is configured.
-    any_certificate: Option<Grant>,
+    any_certificate: Option<Entry>,
     /// The number of tokens that are short enough to be guessed.
     short_tokens: usize,
     /// See [`Status::tokens_check`](kvs_protocol::status::Status::tokens_check).
@@ -73,6 +90,12 @@ struct TokenEntry {
     databases: Limit<Vec<u8>>,
     #[serde(default, deserialize_with = "given")]
     flush: Limit<bool>,
+    #[serde(default, deserialize_with = "given")]
+    keys: Limit<Vec<String>>,
+    #[serde(default, deserialize_with = "given")]
+    channels: Limit<Vec<String>>,
+    #[serde(default, deserialize_with = "given")]
+    commands: Limit<Vec<String>>,
     #[serde(default, deserialize_with = "secret")]
     token: Option<Zeroizing<String>>,
     sha256: Option<String>,
@@ -80,6 +103,15 @@ struct TokenEntry {
 
 /// A limit of an entry: `None` if the field is missing, and `Some(None)` if its value is left empty.
 type Limit<T> = Option<Option<T>>;
+
+/// The fields that tokens and certificates share.
+struct Limits {
+    databases: Limit<Vec<u8>>,
+    flush: Limit<bool>,
+    keys: Limit<Vec<String>>,
+    channels: Limit<Vec<String>>,
+    commands: Limit<Vec<String>>,
+}
 
 fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Limit<T>, D::Error> {
     Option::deserialize(deserializer).map(Some)
@@ -99,6 +131,12 @@ struct CertificateEntry {
     databases: Limit<Vec<u8>>,
     #[serde(default, deserialize_with = "given")]
     flush: Limit<bool>,
+    #[serde(default, deserialize_with = "given")]
+    keys: Limit<Vec<String>>,
+    #[serde(default, deserialize_with = "given")]
+    channels: Limit<Vec<String>>,
+    #[serde(default, deserialize_with = "given")]
+    commands: Limit<Vec<String>>,
     dns: Option<String>,
     uri: Option<String>,
 }
@@ -126,7 +164,7 @@ impl Credentials {
     }
 
     fn of_any_certificate() -> Self {
-        Self { any_certificate: Some(Grant::ALL), ..Self::default() }
+        Self { any_certificate: Some(Entry::UNLIMITED), ..Self::default() }
     }
 
     /// Reads and parses a token file.
@@ -158,7 +196,7 @@ impl Credentials {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
-            credentials.add_token(Some(word), None, Grant::ALL, "")?;
+            credentials.add_token(Some(word), None, Entry::UNLIMITED, "")?;
             return Ok(credentials);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| {
@@ -169,22 +207,24 @@ impl Credentials {
             return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
         }
         let mut names = HashSet::new();
-        for (number, TokenEntry { name, role, databases, flush, token, sha256 }) in (1..).zip(file.tokens) {
+        for (number, fields) in (1..).zip(file.tokens) {
+            let TokenEntry { name, role, databases, flush, keys, channels, commands, token, sha256 } = fields;
+            let token = token.as_ref().map(|token| token.as_str());
             check_name(&name, &mut names)
-                .and_then(|()| grant_of(role, databases, flush))
-                .and_then(|grant| {
-                    credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, grant, &name)
-                })
+                .and_then(|()| entry_of(&name, role, Limits { databases, flush, keys, channels, commands }))
+                .and_then(|entry| credentials.add_token(token, sha256, entry, &name))
                 .map_err(|cause| format!("entry {number} of `tokens`: {cause}"))?;
         }
         names.clear();
-        for (number, CertificateEntry { name, role, databases, flush, dns, uri }) in (1..).zip(file.certificates) {
+        for (number, fields) in (1..).zip(file.certificates) {
+            let CertificateEntry { name, role, databases, flush, keys, channels, commands, dns, uri } = fields;
             let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
-            let grant = check_name(&name, &mut names).and_then(|()| grant_of(role, databases, flush));
-            let grant = grant.map_err(|cause| wrong(&cause))?;
+            let entry = check_name(&name, &mut names)
+                .and_then(|()| entry_of(&name, role, Limits { databases, flush, keys, channels, commands }))
+                .map_err(|cause| wrong(&cause))?;
             let subject = dns.xor(uri).filter(|subject| !subject.is_empty());
             let subject = subject.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?;
-            credentials.certificates.push((subject, grant, shown(&name)));
+            credentials.certificates.push((subject, entry));
         }
         Ok(credentials)
     }
@@ -194,7 +234,7 @@ impl Credentials {
         &mut self,
         token: Option<&str>,
         sha256: Option<String>,
-        grant: Grant,
+        entry: Entry,
         name: &str,
     ) -> Result<(), String> {
         let name_digest = digest(name.as_bytes());
@@ -209,7 +249,8 @@ impl Credentials {
                 .map_err(|_| "`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
             _ => return Err("it needs one of `token` and `sha256`".to_owned()),
         };
-        if let Some(index) = self.tokens.iter().position(|other| other.0 == digest && other.1 != grant) {
+        let has_other_rights = |other: &Entry| other.grant != entry.grant || other.rules != entry.rules;
+        if let Some(index) = self.tokens.iter().position(|(known, other)| *known == digest && has_other_rights(other)) {
             return Err(format!(
                 "it has the token of entry {}, but another role or other limits; use different tokens",
                 index + 1
@@ -217,7 +258,7 @@ impl Credentials {
         }
         self.short_tokens += usize::from(token.is_some_and(|token| token.len() < GOOD_TOKEN_BYTES));
         let reveals_token = name_digest == digest || token.is_some_and(|token| name.contains(token));
-        self.tokens.push((digest, grant, shown(name).filter(|_| !reveals_token)));
+        self.tokens.push((digest, Entry { name: entry.name.filter(|_| !reveals_token), ..entry }));
         Ok(())
     }
 
@@ -225,32 +266,23 @@ impl Credentials {
     /// token matched.
     pub(crate) fn of_token(&self, digest: &Digest) -> Option<Grant> {
         let mut found = Grant::pack(None);
-        for (known, grant, _) in &self.tokens {
-            found.conditional_assign(&Grant::pack(Some(*grant)), known.ct_eq(digest));
+        for (known, entry) in &self.tokens {
+            found.conditional_assign(&entry.rank(), known.ct_eq(digest));
         }
         Grant::unpack(found)
     }
 
-    /// Returns the highest rights that are granted to any of the names in a verified certificate.
-    pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Grant> {
-        self.any_certificate.or_else(|| self.certificate(names).map(|(_, grant, _)| *grant))
+    /// The entry of a token that the client has proved to have.
+    pub(super) fn entry_of_token(&self, digest: &Digest) -> Option<&Entry> {
+        self.tokens.iter().find(|(known, _)| known.ct_eq(digest).into()).map(|(_, entry)| entry)
     }
 
-    /// The name of a token that the client has proved to have.
-    pub(super) fn name_of_token(&self, digest: &Digest) -> Name {
-        self.tokens.iter().find(|(known, ..)| known.ct_eq(digest).into()).and_then(|(.., name)| name.clone())
-    }
-
-    /// The name of the entry that gives a certificate its rights.
-    pub(super) fn name_of_certificate(&self, names: &[String]) -> Name {
-        self.certificate(names).and_then(|(.., name)| name.clone())
-    }
-
-    fn certificate(&self, names: &[String]) -> Option<&(String, Grant, Name)> {
+    /// The entry with the highest rights for any of the names in a verified certificate.
+    pub(super) fn entry_of_certificate(&self, names: &[String]) -> Option<&Entry> {
         let matches =
             |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known) && path_of(name) == path_of(known));
-        let entries = self.certificates.iter().filter(|(known, ..)| matches(known));
-        entries.max_by_key(|(_, grant, _)| Grant::pack(Some(*grant)))
+        let entries = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, entry)| entry);
+        self.any_certificate.as_ref().or_else(|| entries.max_by_key(|entry| entry.rank()))
     }
 
     /// Returns `(number of tokens, number of certificate names)`.
@@ -271,20 +303,41 @@ fn path_of(name: &str) -> &str {
     rest.strip_prefix("//").map_or(rest, |rest| rest.split_once('/').map_or("", |(_, path)| path))
 }
 
-/// The rights of an entry.
-fn grant_of(role: Role, databases: Limit<Vec<u8>>, flush: Limit<bool>) -> Result<Grant, String> {
-    // A template whose value is missing must not grant everything.
-    if databases == Some(None) || flush == Some(None) {
-        return Err("`databases` or `flush` is empty; give it a value, or remove the field".to_owned());
-    }
-    let scope = match databases.flatten() {
-        None => Scope::DATABASES,
-        Some(numbers) if numbers.is_empty() || numbers.iter().any(|number| *number >= DATABASES) => {
-            return Err(format!("`databases` is a list of numbers from 0 to {}", DATABASES - 1));
-        }
-        Some(numbers) => numbers.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and),
+fn entry_of(
+    name: &str,
+    role: Role,
+    Limits { databases, flush, keys, channels, commands }: Limits,
+) -> Result<Entry, String> {
+    let fields = RuleFields {
+        keys: value_of("keys", keys)?,
+        channels: value_of("channels", channels)?,
+        commands: value_of("commands", commands)?.unwrap_or_default(),
     };
-    Ok(Grant { role, scope: if flush == Some(Some(false)) { scope } else { scope.and(Scope::FLUSH) } })
+    let rules = (fields != RuleFields::default()).then(|| read_rules(fields)).transpose()?;
+
+    let mut scope = scope_of(value_of("databases", databases)?)?;
+    let may_flush = value_of("flush", flush)?.unwrap_or(true);
+    if !rules.as_ref().is_some_and(Rules::limit_names) {
+        scope = scope.and(Scope::ALL_NAMES).and(if may_flush { Scope::FLUSH } else { Scope::NOTHING });
+    }
+
+    let grant = Grant { role, scope, checks: Checks::of(rules.as_ref()) };
+    Ok(Entry { grant, rules: rules.map(Arc::new), name: shown(name) })
+}
+
+/// Refuses a field without a value, because a template whose value is missing must not grant everything.
+fn value_of<T>(field: &str, limit: Limit<T>) -> Result<Option<T>, String> {
+    limit
+        .map(|value| value.ok_or_else(|| format!("`{field}` is empty; give it a value, or remove the field")))
+        .transpose()
+}
+
+fn scope_of(databases: Option<Vec<u8>>) -> Result<Scope, String> {
+    let Some(numbers) = databases else { return Ok(Scope::DATABASES) };
+    if numbers.is_empty() || numbers.iter().any(|number| *number >= DATABASES) {
+        return Err(format!("`databases` is a list of numbers from 0 to {}", DATABASES - 1));
+    }
+    Ok(numbers.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and))
 }
 
 /// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
@@ -318,7 +371,7 @@ mod tests {
     use super::*;
 
     fn unlimited(role: Role) -> Option<Grant> {
-        Some(Grant { role, scope: Scope::ALL })
+        Some(Grant { role, ..Grant::ALL })
     }
 
     #[test]
@@ -327,8 +380,13 @@ mod tests {
             let credentials = Credentials::parse(&format!("tokens: [{{name: a, role: write, token: t, {limits}}}]"))?;
             Ok::<_, String>(credentials.of_token(&digest(b"t")).unwrap().scope)
         };
-        assert_eq!(scope("databases: [15, 1]"), Ok(Scope::database(1).and(Scope::database(15)).and(Scope::FLUSH)));
-        assert_eq!(scope("flush: false"), Ok(Scope::DATABASES));
+        let two_databases = Scope::database(1).and(Scope::database(15));
+        assert_eq!(scope("databases: [15, 1]"), Ok(two_databases.and(Scope::FLUSH).and(Scope::ALL_NAMES)));
+        assert_eq!(scope("flush: false"), Ok(Scope::STORE));
+        assert_eq!(scope("commands: [-keys]"), Ok(Scope::ALL));
+        for names in ["keys: []", "channels: ['*']", "keys: [a], flush: true"] {
+            assert_eq!(scope(names), Ok(Scope::DATABASES), "{names}");
+        }
         for wrong in ["databases: []", "databases: [16]", "databases: 1", "database: [1]", "flush: never"] {
             assert!(scope(wrong).is_err_and(|error| error.contains("`databases`")), "{wrong}");
         }
@@ -337,7 +395,7 @@ mod tests {
     #[test]
     fn a_limit_that_is_left_empty_is_refused() {
         for entry in ["tokens:\n- token: t", "certificates:\n- dns: a.example"] {
-            for limit in ["databases:", "flush:", "databases: null", "flush: ~"] {
+            for limit in ["databases:", "flush:", "databases: null", "flush: ~", "keys:", "channels: ~", "commands:"] {
                 let parsed = Credentials::parse(&format!("{entry}\n  name: a\n  role: write\n  {limit}\n"));
                 assert!(parsed.is_err_and(|error| error.contains("is empty")), "{entry} {limit}");
             }
@@ -434,13 +492,15 @@ mod tests {
     fn certificate_gets_the_highest_role_of_its_exactly_matching_names() {
         let text = "certificates:\n- {name: a, role: read, dns: A.example}\n- {name: b, role: write, uri: 'x://h/b'}\n";
         let credentials = Credentials::parse(text).unwrap();
-        let of =
-            |names: &[&str]| credentials.of_certificate(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
+        let of = |names: &[&str]| {
+            let names = Vec::from_iter(names.iter().map(ToString::to_string));
+            credentials.entry_of_certificate(&names).map(|entry| entry.grant)
+        };
         assert_eq!(of(&["a.example"]), unlimited(Role::Read));
         assert_eq!(of(&["a.example", "X://H/b"]), unlimited(Role::Write));
         assert_eq!((of(&[]), of(&["b.a.example"]), of(&["*.example"])), (None, None, None));
         assert_eq!(of(&["x://h/B"]), None, "the path of a URI is case-sensitive");
-        assert_eq!(Credentials::of_any_certificate().of_certificate(&[]), unlimited(Role::Write));
+        assert_eq!(Credentials::of_any_certificate().entry_of_certificate(&[]).unwrap().grant, Grant::ALL);
     }
 
     #[test]
@@ -456,6 +516,12 @@ mod tests {
             ("canary and more", "`tokens`"),
             ("tokens: [canary", "line "),
             ("certificates:\n- {name: a, role: read}\n", "entry 1 of `certificates`"),
+            ("certificates: [{name: a, role: read, dns: a, keys: [a, can*ary]}]", "`certificates`: item 2 of `keys`"),
+            ("tokens: [{name: a, role: read, token: x, commands: [-canary]}]", "`tokens`: item 1 of `commands`"),
+            (
+                "tokens: [{name: a, role: read, token: x, keys: [a]}, {name: b, role: read, token: x, keys: [b]}]",
+                "limits",
+            ),
         ] {
             let cause = Credentials::parse(text).err().unwrap();
             assert!(cause.contains(expected), "{text:?}: {cause}");

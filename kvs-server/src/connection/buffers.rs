@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_commands::Subscriber;
+use kvs_commands::{Subscriber, Totals};
 
 use super::blocking::Blocking;
 use super::client::Client;
@@ -30,6 +30,10 @@ pub(super) struct Buffers {
     pub(super) invalidations: Option<Held>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
+    /// The size of all input so far.
+    pub(super) received_bytes: u64,
+    /// The [generation](crate::access::Session::generation) of the tokens to which the waits conform.
+    pub(super) tokens_generation: u64,
 }
 
 /// The invalidations that wait for replies.
@@ -49,6 +53,8 @@ impl Buffers {
             invalidations: None,
             writer: ResponseWriter::new(Arc::clone(&client), now),
             memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
+            received_bytes: 0,
+            tokens_generation: 0,
             client,
         }
     }
@@ -76,12 +82,12 @@ impl Buffers {
     #[inline]
     pub(super) fn has_waits(&self) -> bool {
         let has_inbox = self.pipeline.responses.resp_client.get().is_some_and(|it| it.invalidations().is_some());
-        has_inbox || self.subscriber().is_some() || self.blocking.is_some() || self.writer.is_watching()
+        has_inbox || self.subscriber().is_some() || self.blocking.is_some() || self.writer.follows_others()
     }
 
-    /// Whether the client waits for other clients: it is blocked, has subscribed, or watches.
+    /// Whether the client waits for other clients: it is blocked, has subscribed, watches or monitors.
     pub(super) fn is_listening(&self) -> bool {
-        self.is_blocked() || self.subscriber().is_some_and(Subscriber::is_subscribed) || self.writer.is_watching()
+        self.is_blocked() || self.subscriber().is_some_and(Subscriber::is_subscribed) || self.writer.follows_others()
     }
 
     /// The memory for requests and responses, in bytes. The result excludes values in the response queue, which has its
@@ -105,10 +111,15 @@ impl Buffers {
     }
 
     /// Updates the figures of `CLIENT LIST`.
-    pub(super) fn describe_memory(&self) {
+    pub(super) fn describe(&self) {
         if let Some(client) = self.pipeline.responses.resp_client.get() {
             let total_bytes = self.used_bytes() + self.registered_bytes();
             client.set_memory([self.reader.pending_bytes(), self.writer.output.unread().len(), total_bytes]);
+            client.set_totals(Totals {
+                received_bytes: self.received_bytes,
+                sent_bytes: self.writer.sent_bytes,
+                commands: self.pipeline.last_number(),
+            });
         }
     }
 

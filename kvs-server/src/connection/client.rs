@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use kvs_commands::script_refusals::{has_refusal, is_refusal};
-use kvs_commands::{Ending, Failure, Label, ReadCommand, Scope, Value};
+use kvs_commands::{Ending, Failure, Label, ReadCommand, Rights, Scope, Value};
 use kvs_engine::Outcome;
 use kvs_protocol::ErrorCode;
 
@@ -90,7 +90,7 @@ impl Client {
     /// Logs a refusal inside a script or a transaction, whose result does not have the code of a refusal.
     pub(super) fn record_inner_refusal(&self, request: &PendingRequest, result: &Result<Outcome, Failure>) {
         let only_reads = self.session.only_reads();
-        if !only_reads && self.session.scope() == Scope::ALL {
+        if !only_reads && self.session.rights() == Rights::of(Scope::ALL) {
             return;
         }
 

@@ -43,7 +43,7 @@ pub(super) enum Rest {
 }
 
 /// Whether the order of requests, the limits and the client's rights let a run begin. A run of reads checks the database
-/// of each read. A client that is limited to some databases takes no shortcut for sets.
+/// of each read. A client that is limited to some databases takes no shortcut for sets, and one with `keys` takes none.
 #[inline]
 fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -> bool {
     let pipeline = &buffers.pipeline;
@@ -58,7 +58,7 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
     };
     let (row, scope) = if shortcut == Shortcut::InputSets { (SET, Scope::DATABASES) } else { (GET, Scope::NOTHING) };
 
-    let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits(row.role(), || scope);
+    let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits_shortcut(row.role(), || scope);
     if is_admitted && shortcut != Shortcut::WaitingReads {
         // These requests are not in the pipeline yet. If the engine hangs, the metrics must show a waiting client.
         pipeline.responses.activity.set_oldest_pending(pipeline.oldest().or(Some(now)));

@@ -19,7 +19,7 @@ use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
 use super::tcp_state::has_closed;
-use super::{archiver, clock, fast_path, shards};
+use super::{archiver, clock, fast_path, monitoring, shards};
 use crate::close_reason::CloseReason;
 use crate::handler::write_coalescer;
 use crate::responses::pending::{ResponseFormat, Task};
@@ -177,6 +177,7 @@ impl Intake {
             let add = || shared.resp_clients.add_numbered(self.client.number, addresses, responses.waker());
             let (client, channels) = (responses.resp_client.get_or_init(add), &shared.handler.waiting().channels);
             client.set_token_name(self.client.session.token_name());
+            client.set_rights(&self.client.session.rights());
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
                 .with_own_clock(!shared.handler.writes.is_of_group())
@@ -251,6 +252,7 @@ impl Intake {
                     buffers.pipeline.push(Task::Run(request), format, now);
                 }
                 Received::Json { verb, database, shard, format } => {
+                    monitoring::show_json(&self.client, buffers, database, Some(&verb));
                     if archiver::reads_log(&verb) {
                         buffers.pipeline.responses.activity.set_may_be_archiver();
                     }
@@ -260,7 +262,10 @@ impl Intake {
                     let task = checked.map_or_else(Task::Refuse, |()| Task::Run(Request::Verb(verb, database)));
                     buffers.pipeline.push(task, format, now);
                 }
-                Received::Refused(error, format) => buffers.pipeline.push(Task::Refuse(error), format, now),
+                Received::Refused(error, format) => {
+                    monitoring::show_json(&self.client, buffers, 0, None);
+                    buffers.pipeline.push(Task::Refuse(error), format, now);
+                }
                 Received::Unsupported(name, request, format) => {
                     if is_authenticated && let Some(client) = buffers.pipeline.responses.resp_client.get() {
                         self.client.shared.unsupported.note(name, &client.library(), self.client.number);

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_commands::Request;
+use kvs_commands::{CommandId, Request};
 use kvs_engine::{Complete as _, DiskRead};
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
@@ -66,14 +66,15 @@ impl Job {
                 None => return,
             };
             let number = request.number;
+            let sent_as = request.format.command();
             self.responses.begin(request, now);
             self.current = Some(number);
             if self.handler.is_slow(&work) {
-                return self.run_slowly(move |job| job.do_request(number, work));
+                return self.run_slowly(move |job| job.do_request(number, work, sent_as));
             }
             // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
             let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
-            self.do_request(number, work);
+            self.do_request(number, work, sent_as);
             if self.waiting.is_empty() || has_value && !self.responses.has_room() {
                 return;
             }
@@ -94,8 +95,8 @@ impl Job {
         of_keys.or_else(|| handler.disk.for_pages(waiting.iter_mut().take(PREFETCHED_REQUESTS), session))
     }
 
-    fn do_request(&mut self, number: u64, work: Request) {
-        self.handler.handle(work, number, &self.session, &self.responses);
+    fn do_request(&mut self, number: u64, work: Request, sent_as: Option<CommandId>) {
+        self.handler.handle(work, sent_as, number, &self.session, &self.responses);
         self.current = None;
     }
 

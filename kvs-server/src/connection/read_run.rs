@@ -83,7 +83,7 @@ impl ReadRun<'_> {
         client.shared.handler.show_values(&batch[..count], &mut |value| {
             // The token can be revoked while a value is read from the disk.
             let scope = || Scope::database(split(batch[self.progress.done - first]).0);
-            if !client.session.permits(GET.role(), scope) || !self.reserve(value.map_or(0, <[u8]>::len)) {
+            if !client.session.permits_shortcut(GET.role(), scope) || !self.reserve(value.map_or(0, <[u8]>::len)) {
                 return false;
             }
             self.writer.write_value(arrival_of(self.progress.done).format, value);
@@ -101,7 +101,7 @@ impl ReadRun<'_> {
     /// Returns whether the command has its reply.
     fn serve_command(&mut self, command: &ReadCommand<'_>, arrival: Arrival<'_>) -> bool {
         let client = self.client;
-        if !client.session.permits(command.row.role(), || command.scope()) {
+        if !client.session.permits_shortcut(command.row.role(), || command.scope()) {
             return false;
         }
         client.shared.handler.commit_if_due(|| self.progress.now);

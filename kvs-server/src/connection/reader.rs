@@ -167,7 +167,7 @@ impl RequestReader {
         let (splitter, session) = &mut **self.resp.as_mut().expect("the protocol is RESP");
         // The splitter may have scanned the start of the first one.
         *splitter = Splitter::default();
-        session.record(format);
+        session.record_skipped(&self.frames.pending()[..bytes], format);
         self.frames.consume(bytes);
         self.received += count as u64;
         self.has_sent_command = true;

@@ -1,5 +1,5 @@
-//! Serves a client that waits for other clients: in a blocking command, as a subscriber, or with a watch. Such a client
-//! is not idle, and the server keeps reading from it, to detect that it has disconnected.
+//! Serves a client that waits for other clients: in a blocking command, as a subscriber, with a watch, or as a monitor.
+//! Such a client is not idle, and the server keeps reading from it, to detect that it has disconnected.
 //!
 //! Invariants:
 //! * no wait outlasts the client's input, the client's token, or the start of a shutdown;
@@ -9,7 +9,6 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use kvs_commands::Loss;
-use kvs_commands::json::WATCH;
 use kvs_commands::limits::MAX_LAG_BYTES;
 use kvs_protocol::resp::Version;
 use kvs_protocol::{ErrorCode, WireError};
@@ -21,7 +20,7 @@ use super::client::Client;
 use super::intake::Intake;
 use super::stalled_reader::address;
 use super::tcp_state::has_closed;
-use super::{clock, invalidations};
+use super::{clock, invalidations, monitoring};
 use crate::close_reason::CloseReason;
 use crate::limits::{MESSAGE_OUTPUT_BYTES, SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
 
@@ -33,6 +32,7 @@ pub(super) fn resume(
     socket: Option<&TcpStream>,
     now: Instant,
 ) -> Option<CloseReason> {
+    buffers.tokens_generation = client.session.generation();
     let is_connected = || !socket.is_some_and(has_closed);
     if buffers.blocking.as_mut().is_some_and(|blocking| {
         intake.close_reason().is_none() && !blocking.resume(&mut buffers.pipeline, now, is_connected)
@@ -45,13 +45,14 @@ pub(super) fn resume(
     if listens_without_role(client, buffers) {
         return Some(CloseReason::Unauthenticated);
     }
-    buffers.pipeline.responses.resp_client.get()?.set_scope(client.session.scope());
+    buffers.pipeline.responses.resp_client.get()?.set_rights(&client.session.rights());
     if buffers.holds_scarce_messages() {
         buffers.memory.pool().announce_shortage();
     }
     let loss = inboxes.iter().flatten().find_map(|inbox| inbox.loss());
-    report_loss(client, loss.or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?, socket);
-    Some(CloseReason::Lagged)
+    let loss = loss.or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?;
+    report_loss(client, loss, socket);
+    Some(if loss == Loss::Forbidden { CloseReason::Unauthenticated } else { CloseReason::Lagged })
 }
 
 /// Whether an unauthenticated client would get messages or invalidations. After `RESET`, it gets neither.
@@ -91,9 +92,12 @@ pub(super) fn update(client: &Client, intake: &mut Intake, buffers: &mut Buffers
     if is_closing && buffers.pipeline.is_empty() && !buffers.reader.has_input() {
         buffers.subscriber().inspect(|subscriber| subscriber.clear());
     }
-    if let Some(scope) = buffers.writer.watched_scope() {
+    if let Err(refusal) = monitoring::update(client, buffers, is_closing) {
+        intake.fail(buffers, CloseReason::Unauthenticated, refusal, clock::now());
+    }
+    if let Some(request) = buffers.writer.watch_request() {
         buffers.reader.discard();
-        if let Err(error) = client.session.authorize(WATCH.role(), || scope, || WATCH.name) {
+        if let Err(error) = client.session.authorize(request, None) {
             intake.stop(buffers.writer.end_watch(Some(error), CloseReason::Unauthenticated));
         } else if let Some(reason) = intake.close_reason() {
             let message = "the server is shutting down; resume the watch at its last position";
@@ -140,7 +144,13 @@ fn may_write(Buffers { pipeline, writer, blocking, .. }: &Buffers) -> bool {
 }
 
 /// Waits until a wait needs another pass of the connection's loop.
-pub(super) fn poll(context: &mut Context<'_>, intake: &mut Intake, buffers: &mut Buffers) -> Poll<()> {
+pub(super) fn poll(context: &mut Context<'_>, client: &Client, intake: &mut Intake, buffers: &mut Buffers) -> Poll<()> {
+    if buffers.tokens_generation != client.session.generation() {
+        return Poll::Ready(());
+    }
+    if may_write(buffers) && monitoring::poll(context, client, buffers).is_ready() {
+        return Poll::Ready(());
+    }
     if let Poll::Ready(ended) = buffers.writer.poll_watch(context) {
         ended.into_iter().for_each(|reason| intake.stop(reason));
         return Poll::Ready(());
@@ -182,6 +192,12 @@ fn report_loss(client: &Client, loss: Loss, socket: Option<&TcpStream>) {
             client,
             connection,
             "closed subscribers because this member misses messages of its group; this line shows the latest one"
+        ),
+        Loss::Forbidden => tracing::warn!(
+            times,
+            client,
+            connection,
+            "closed subscribers whose tokens no longer permit their channels; this line shows the latest one"
         ),
     }
 }

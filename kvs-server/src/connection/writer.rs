@@ -7,11 +7,10 @@ use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use kvs_commands::holds::Receipt;
-use kvs_commands::json::{BACKUP, WATCH};
-use kvs_commands::{Format, Label, ReadCommand, Request, Scope, Value, Wait};
+use kvs_commands::{Format, Label, ReadCommand, Request, Value, Wait, to_outcome};
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::watch::WatchLine;
-use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
+use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, Verb, WireError};
 
 use super::blocking::Miss;
 use super::client::Client;
@@ -24,6 +23,7 @@ use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
 use crate::protocol::HTTP_HEAD;
 use crate::responses::pending::{PendingRequest, ResponseFormat, Task};
 use crate::responses::reply::{BackupParts, Reply, Streamed, internal_error};
+use crate::waiting::monitor::MonitorLines;
 use crate::waiting::watcher::{End, Watcher};
 
 /// The sending side of a connection.
@@ -36,6 +36,10 @@ pub(super) struct ResponseWriter {
     backup: Option<BackupResponse>,
     /// The watch that is being sent. No request is accepted after it.
     watch: Option<WatchResponse>,
+    /// The lines that the client gets between its replies, after `MONITOR`.
+    pub(super) monitor: Option<MonitorLines>,
+    /// The size of all output that the stream has accepted.
+    pub(super) sent_bytes: u64,
     has_unknown_outcome: bool,
     /// Bytes of values that were written in this turn.
     turn_bytes: usize,
@@ -53,8 +57,8 @@ struct BackupResponse {
 struct WatchResponse {
     next: NextLines,
     id: Option<RequestId>,
-    /// The database of the watch.
-    scope: Scope,
+    /// See [`Watcher::request`].
+    request: Box<Request>,
 }
 
 /// Waits for the next lines of a watch, and hands the watcher back with them.
@@ -72,6 +76,8 @@ impl ResponseWriter {
             output: Output::default(),
             backup: None,
             watch: None,
+            monitor: None,
+            sent_bytes: 0,
             has_unknown_outcome: false,
             turn_bytes: 0,
             stalled_until: now,
@@ -146,7 +152,7 @@ impl ResponseWriter {
                     pipeline.release(&request);
                     self.client.record_response(&request, times, None, self.stalled_until, now);
                     self.watch = Some(WatchResponse {
-                        scope: watcher.scope(),
+                        request: Box::new(watcher.request()),
                         next: next_lines(watcher),
                         id: request.format.id(),
                     });
@@ -192,6 +198,10 @@ impl ResponseWriter {
 
     /// Writes a response in RESP, and records it in the metrics.
     fn finish_resp(&mut self, request: &PendingRequest, format: Format, times: Times, mut reply: Reply, now: Instant) {
+        if let Reply::Monitor(monitor) = reply {
+            self.monitor = Some(monitor.into_lines());
+            reply = Reply::Engine(Ok(to_outcome(Ok(Value::Status("OK".into())), format.version())));
+        }
         let receipt = match (&self.deliveries, &mut reply) {
             (Some(_), Reply::Engine(Ok(outcome))) => Receipt::split_off(outcome),
             _ => None,
@@ -262,9 +272,8 @@ impl ResponseWriter {
         let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
         let Some(backup) = self.backup.as_mut().filter(|_| has_room) else { return Poll::Pending };
         let part = ready!(backup.parts.poll_recv(context)).unwrap_or_else(|| Err(internal_error()));
-        let part = part.and_then(|part| {
-            self.client.session.authorize(BACKUP.role(), || Scope::DATABASES, || BACKUP.name).map(|()| part)
-        });
+        let part =
+            part.and_then(|part| self.client.session.authorize(&Request::Verb(Verb::Backup, 0), None).map(|_| part));
         if let Ok(part @ (BackupPart::File(_) | BackupPart::Data(_))) = part {
             Response { body: Ok(Answer::Part(part)), id: backup.request.format.id() }.encode(self.output.tail());
         } else if let Some(BackupResponse { request, times, .. }) = self.backup.take() {
@@ -283,7 +292,7 @@ impl ResponseWriter {
         Poll::Ready(match lines {
             Ok(lines) => {
                 // If the token was just revoked, the next pass of the connection ends the watch.
-                if self.client.session.permits(WATCH.role(), || watch.scope) {
+                if self.client.session.permits(&watch.request) {
                     self.turn_bytes += lines.len();
                     self.output.tail().extend_from_slice(&lines);
                 }
@@ -308,9 +317,14 @@ impl ResponseWriter {
         reason
     }
 
-    /// The scope that the watch needs; `None` if there is no watch.
-    pub(super) fn watched_scope(&self) -> Option<Scope> {
-        self.watch.as_ref().map(|watch| watch.scope)
+    /// See [`Watcher::request`]; `None` if there is no watch.
+    pub(super) fn watch_request(&self) -> Option<&Request> {
+        self.watch.as_ref().map(|watch| &*watch.request)
+    }
+
+    /// Whether the client watches or monitors.
+    pub(super) fn follows_others(&self) -> bool {
+        self.is_watching() || self.monitor.is_some()
     }
 
     pub(super) fn is_watching(&self) -> bool {
@@ -325,6 +339,7 @@ impl ResponseWriter {
     /// Removes `count` bytes, which the stream has accepted, from the output.
     pub(super) fn record_sent(&mut self, count: usize, now: Instant) {
         self.client.shared.metrics.sent_bytes.inc_by(count as u64);
+        self.sent_bytes += count as u64;
         if self.output.unread().len() >= self.client.limits.output_bytes {
             self.stalled_until = now;
         }

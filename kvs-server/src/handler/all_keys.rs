@@ -1,14 +1,16 @@
 //! `AllKeys` runs the requests that may visit every key of a database: it scans, counts and removes keys. Its methods
 //! block until their data is durable.
 //!
-//! Invariant: a result shows the keys wholly before or wholly after each flush.
+//! Invariants:
+//! * a result shows the keys wholly before or wholly after each flush;
+//! * neither a list nor its cursor reveals the name of a key that the client's token forbids.
 
 use std::sync::Arc;
 
-use kvs_commands::{Channels, KeyPage, Shards, wire_error};
+use kvs_commands::{Channels, KeyPage, Rights, Shards, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split};
 use kvs_engine::limits::{DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
-use kvs_engine::{Backend, Clock, Kind, Listing, Scan};
+use kvs_engine::{Backend, Clock, Cursor, Error, Kind, Listing, Scan};
 use kvs_protocol::archive::Flush;
 use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
@@ -70,33 +72,53 @@ impl AllKeys {
         cursor: Option<&str>,
         limit: Option<u32>,
         values: bool,
+        rights: &Rights,
     ) -> Result<Page> {
-        let after = for_client(cursor.map(str::parse).transpose())?;
+        let after = for_client(cursor.map(|text| self.read_cursor(text, rights)).transpose())?;
         let max_keys = limit.map_or(DEFAULT_PAGE_KEYS, |limit| limit as usize);
         let scan = Scan { prefix, after, max_keys, max_bytes: MAX_PAGE_BYTES, values };
-        let (page, kinds) = self.scan(database, &scan)?;
+        let (page, kinds) = self.scan(database, &scan, rights)?;
         let listed = page.entries.into_iter().zip(kinds).filter(|(_, kind)| !values || *kind == Kind::String);
         let entry = |kvs_engine::Entry { key, value, expires_at }| Entry { key, value, expires_at_ms: expires_at };
         Ok(Page {
             entries: listed.map(|(listed, _)| entry(listed)).collect(),
-            cursor: page.next.map(|next| next.to_string()),
+            cursor: page.next.map(|next| self.write_cursor(next, rights)),
         })
     }
 
+    /// The cursor of an engine with sorted keys contains a key, so a token with `keys` gets a number instead.
+    fn write_cursor(&self, cursor: Cursor, rights: &Rights) -> String {
+        if rights.limit_keys() { self.cursors.number_of(cursor).to_string() } else { cursor.to_string() }
+    }
+
+    fn read_cursor(&self, text: &str, rights: &Rights) -> kvs_engine::Result<Cursor> {
+        if !rights.limit_keys() {
+            return text.parse();
+        }
+        text.parse().map(|number| self.cursors.cursor_of(number)).map_err(|_| Error::WrongCursor)
+    }
+
     /// One page of keys, for a Redis client, which expects numbers as cursors.
-    pub(super) fn numbered_page(&self, database: u8, prefix: &[u8], cursor: u64, max_keys: usize) -> Result<KeyPage> {
+    pub(super) fn numbered_page(
+        &self,
+        database: u8,
+        prefix: &[u8],
+        cursor: u64,
+        max_keys: usize,
+        rights: &Rights,
+    ) -> Result<KeyPage> {
         let after = (cursor != 0).then(|| self.cursors.cursor_of(cursor));
         let scan = Scan { prefix: prefix.to_vec(), after, max_keys, max_bytes: NUMBERED_PAGE_BYTES, values: false };
-        let (page, kinds) = self.scan(database, &scan)?;
+        let (page, kinds) = self.scan(database, &scan, rights)?;
         let next = page.next.map_or(0, |next| self.cursors.number_of(next));
         Ok((page.entries.into_iter().map(|entry| entry.key).zip(kinds).collect(), next))
     }
 
     /// Passes the keys of a scan to `visit`, until `visit` returns `false`.
-    pub(super) fn visit(&self, database: u8, mut visit: impl FnMut(Vec<u8>) -> bool) -> Result<()> {
+    pub(super) fn visit(&self, database: u8, rights: &Rights, mut visit: impl FnMut(Vec<u8>) -> bool) -> Result<()> {
         let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, ..Scan::default() };
         loop {
-            let (page, _) = self.scan(database, &scan)?;
+            let (page, _) = self.scan(database, &scan, rights)?;
             scan.after = page.next;
             if !page.entries.into_iter().all(|entry| visit(entry.key)) || scan.after.is_none() {
                 return Ok(());
@@ -104,12 +126,27 @@ impl AllKeys {
         }
     }
 
-    fn scan(&self, database: u8, scan: &Scan) -> Result<(kvs_engine::Page, Vec<Kind>)> {
-        self.flushes.between(Some(database), || for_client(self.store.scan_kinds(Some(database), scan)))
+    fn scan(&self, database: u8, scan: &Scan, rights: &Rights) -> Result<(kvs_engine::Page, Vec<Kind>)> {
+        let read =
+            |scan| self.flushes.between(Some(database), || for_client(self.store.scan_kinds(Some(database), scan)));
+        if !rights.limit_keys() {
+            return read(scan);
+        }
+
+        // The end of a page would tell whether a forbidden key has the prefix.
+        let prefix = if rights.permit_key_prefix(&scan.prefix) { scan.prefix.clone() } else { Vec::new() };
+        let wider = Scan { prefix, ..scan.clone() };
+        let (page, kinds) = read(&wider)?;
+
+        let is_listed = |key: &[u8]| key.starts_with(&scan.prefix) && rights.permit_key(key);
+        let (entries, kinds) = page.entries.into_iter().zip(kinds).filter(|(entry, _)| is_listed(&entry.key)).unzip();
+        Ok((kvs_engine::Page { entries, next: page.next }, kinds))
     }
 
     /// See [`Backend::list_at_once`](kvs_engine::Backend::list_at_once).
-    pub(super) fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
+    pub(super) fn list_at_once(&self, listing: Listing<'_>, rights: &Rights) -> Result<Option<Vec<Vec<u8>>>> {
+        let is_wanted = |key: &[u8]| rights.permit_key(key) && (listing.is_wanted)(key);
+        let listing = Listing { is_wanted: &is_wanted, ..listing };
         self.flushes.between(Some(listing.database), || for_client(self.store.list_at_once(listing)))
     }
 

@@ -52,7 +52,7 @@ impl DiskReads {
             let request = work.request().filter(|request| request.has_rehearsal())?;
             // A rehearsal that finds nothing, or that panics, is not repeated.
             let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
-            if !session.permits(request.role(), || request.scope()) {
+            if !session.permits(request) {
                 return None;
             }
             let read = self.store.rehearse(&|draft| request.rehearse(draft, &self.scripts))?;

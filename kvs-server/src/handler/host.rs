@@ -3,19 +3,22 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error};
+use kvs_commands::{
+    Channels, Client, Host, KeyPage, Rights, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error,
+};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::stamps::NO_STAMP;
 use kvs_engine::{Backend, Completion, Listing, version_of};
-use kvs_protocol::names::Role;
 use kvs_protocol::{Token, WireError};
 
 use super::all_keys::AllKeys;
+use super::monitors::Monitors;
 use super::redis_info;
 use super::server_info::ServerInfo;
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
 use crate::responses::ResponseQueue;
+use crate::responses::reply::Reply;
 use crate::waiting::Waiting;
 
 /// The server, as one connection sees it.
@@ -26,7 +29,9 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) scripts: &'a Scripts,
     pub(super) slow_log: &'a SlowLog,
     pub(super) waiting: &'a Waiting,
+    pub(super) monitors: &'a Arc<Monitors>,
     pub(super) session: &'a Session,
+    pub(super) rights: &'a Rights,
     pub(super) client: &'a Client,
     pub(super) responses: &'a Arc<ResponseQueue>,
     /// The number of the running request, if it may [reply later](Host::defer), and has not chosen to.
@@ -36,7 +41,7 @@ pub(super) struct ConnectionHost<'a> {
 impl ConnectionHost<'_> {
     /// Messages and invalidations can arrive before the client's next command.
     fn pass_login_to_client(&self) {
-        self.client.set_scope(self.session.scope());
+        self.client.set_rights(&self.session.rights());
         self.client.set_token_name(self.session.token_name());
     }
 }
@@ -44,6 +49,10 @@ impl ConnectionHost<'_> {
 impl Host for ConnectionHost<'_> {
     fn client(&self) -> &Client {
         self.client
+    }
+
+    fn rights(&self) -> &Rights {
+        self.rights
     }
 
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
@@ -58,7 +67,7 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn has_all_rights(&self) -> bool {
-        self.session.permits(Some(Role::Write), || Scope::DATABASES)
+        self.rights.scope.covers(Scope::STORE) && !self.session.only_reads()
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
@@ -79,20 +88,27 @@ impl Host for ConnectionHost<'_> {
         &self.waiting.channels
     }
 
+    fn monitor(&self) {
+        let number = self.deferrable.take().expect("a transaction can't contain MONITOR");
+        let responses = Arc::clone(self.responses);
+        let begin = move |monitor| responses.finish(number, Reply::Monitor(Box::new(monitor)));
+        self.monitors.add(self.session.runtime(), Box::new(begin));
+    }
+
     fn unblock(&self, number: u64, with_error: bool) -> bool {
         self.waiting.waiters.unblock(number, with_error)
     }
 
     fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError> {
-        self.all_keys.numbered_page(database, prefix, cursor, count)
+        self.all_keys.numbered_page(database, prefix, cursor, count, self.rights)
     }
 
     fn visit_keys(&self, database: u8, visit: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<(), WireError> {
-        self.all_keys.visit(database, visit)
+        self.all_keys.visit(database, self.rights, visit)
     }
 
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>, WireError> {
-        self.all_keys.list_at_once(listing)
+        self.all_keys.list_at_once(listing, self.rights)
     }
 
     fn reply_memory_bytes(&self) -> usize {

@@ -2,7 +2,7 @@
 //! needs only one address, as behind a Service.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use kvs_commands::{Channels, Scripts};
 use kvs_protocol::compact::CompactRequest;
@@ -10,11 +10,12 @@ use kvs_protocol::slow::SlowReport;
 use kvs_protocol::{Answer, Info};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::oneshot;
 
 use super::compaction::Compaction;
 use super::server_info::ServerInfo;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::metrics::SlowSyncs;
+use crate::metrics::{Metrics, load_section};
 use crate::responses::reply::Reply;
 
 /// The name of a server without a group.
@@ -26,7 +27,15 @@ const SINGLE: &str = "server";
 pub(super) enum Question {
     Compact(CompactRequest),
     SlowLog,
+    Load,
+    /// The next lines of `MONITOR` for the member with this name.
+    Traffic(String),
+    /// The member with this name has no monitor any more.
+    EndTraffic(String),
 }
+
+/// The answer of each member, by its name. That of a member which is away or too old is null.
+pub(super) type Answers = BTreeMap<String, Value>;
 
 pub(super) struct Members {
     /// The address of this member in its group.
@@ -34,24 +43,45 @@ pub(super) struct Members {
     pub(super) channels: Arc<Channels>,
     pub(super) compaction: Compaction,
     pub(super) slow_log: Arc<SlowLog>,
-    pub(super) slow_syncs: Arc<SlowSyncs>,
+    pub(super) metrics: Arc<Metrics>,
+    /// See [`ServerInfo::threads`].
+    pub(super) threads: u32,
     pub(super) scripts: Arc<Scripts>,
 }
 
 impl Members {
-    /// Blocks until the members have answered. The reply has one section, with the answer of each member under its
-    /// name. That of a member which is away or too old is null.
+    pub(super) fn name(&self) -> &str {
+        self.own_name.as_deref().unwrap_or(SINGLE)
+    }
+
+    /// Blocks until the members have answered. The reply has one section, with their [`Answers`].
     pub(super) fn ask_all(&self, question: &Question, section: &str, server: &ServerInfo) -> Reply {
-        let members = (server.replication)().into_iter().flat_map(|status| status.members);
-        let mut answers: BTreeMap<String, Value> = members.map(|member| (member.address, Value::Null)).collect();
-        if let Some(group) = self.channels.group() {
-            let (sender, received) = mpsc::channel();
-            group.ask_members(json!(question).to_string(), Box::new(move |texts| drop(sender.send(texts))));
-            let texts = received.recv().unwrap_or_default();
-            answers.extend(texts.iter().filter_map(|text| serde_json::from_str::<(String, Value)>(text).ok()));
-        }
-        answers.extend([self.answer(question)]);
+        let texts = self.ask_others(question).blocking_recv().unwrap_or_default();
+        let answers = self.with_own_answer(question, &texts, server);
         Reply::Direct(Answer::Info(Info { sections: [(section.to_owned(), answers)].into() }))
+    }
+
+    /// Like [`ask_all`](Self::ask_all), without blocking a thread.
+    pub(super) async fn answers(&self, question: &Question, server: &ServerInfo) -> Answers {
+        let texts = self.ask_others(question).await.unwrap_or_default();
+        self.with_own_answer(question, &texts, server)
+    }
+
+    /// The result fails on a single server.
+    fn ask_others(&self, question: &Question) -> oneshot::Receiver<Vec<String>> {
+        let (sender, texts) = oneshot::channel();
+        if let Some(group) = self.channels.group() {
+            group.ask_members(json!(question).to_string(), Box::new(move |texts| drop(sender.send(texts))));
+        }
+        texts
+    }
+
+    fn with_own_answer(&self, question: &Question, texts: &[String], server: &ServerInfo) -> Answers {
+        let members = (server.replication)().into_iter().flat_map(|status| status.members);
+        let mut answers: Answers = members.map(|member| (member.address, Value::Null)).collect();
+        answers.extend(texts.iter().filter_map(|text| serde_json::from_str::<(String, Value)>(text).ok()));
+        answers.extend([self.answer(question)]);
+        answers
     }
 
     /// Answers another member; `None` for an unknown question.
@@ -60,13 +90,23 @@ impl Members {
     }
 
     fn answer(&self, question: &Question) -> (String, Value) {
-        let name = self.own_name.as_deref().unwrap_or(SINGLE);
+        let name = self.name();
         let answer = match question {
             Question::SlowLog => {
                 let mut report =
                     json!(SlowReport { long_runs: self.scripts.long_runs.list(), ..self.slow_log.report() });
-                report["slowSyncs"] = json!(self.slow_syncs.list());
+                report["slowSyncs"] = json!(self.metrics.engine.slow_syncs.list());
                 report
+            }
+            Question::Load => {
+                let mut load = load_section(&self.metrics, self.threads);
+                load["connectedClients"] = self.metrics.clients.open.get().into();
+                load
+            }
+            Question::Traffic(reader) => json!(self.channels.traffic().fetch(reader)),
+            Question::EndTraffic(reader) => {
+                self.channels.traffic().end(reader);
+                Value::Null
             }
             Question::Compact(CompactRequest { start, run }) => {
                 if start.as_deref() == Some(name) {

@@ -70,7 +70,7 @@ impl ServerInfo {
                 "shards" => self.shards.as_ref().map_or_else(|| json!({}), |shards| json!(shards.status())),
                 _ => {
                     let message = "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, \
-                                   `slowlogs`, `load`, `replication`, `shards`";
+                                   `slowlogs`, `load`, `loads`, `replication`, `shards`";
                     return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
                 }
             };

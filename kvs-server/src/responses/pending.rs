@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use kvs_commands::json::Shape;
-use kvs_commands::{Format, Label, Request};
+use kvs_commands::{CommandId, Format, Label, Request};
 use kvs_protocol::{RequestId, WireError};
 
 /// A request without a response.
@@ -70,6 +70,12 @@ impl ResponseFormat {
     #[inline]
     pub(crate) fn is_subscription(&self) -> bool {
         matches!(self, Self::Resp(format) if format.is_subscription())
+    }
+
+    /// The Redis command that the client sent; `None` in another protocol.
+    #[inline]
+    pub(crate) const fn command(&self) -> Option<CommandId> {
+        if let Self::Resp(format) = self { Some(format.command) } else { None }
     }
 
     /// The request id that the client sent. The response must echo it.

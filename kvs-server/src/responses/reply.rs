@@ -6,6 +6,7 @@ use kvs_engine::{Error, Outcome};
 use kvs_protocol::{Answer, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::Receiver;
 
+use crate::waiting::monitor::Monitor;
 use crate::waiting::watcher::Watcher;
 
 /// Receives the parts of a backup from the backup thread. An error is always the last part.
@@ -22,6 +23,8 @@ pub(crate) enum Reply {
     Backup(BackupParts),
     /// A watch, which sends lines until the connection is closed.
     Watch(Box<Watcher>),
+    /// The reply to `MONITOR`, which the lines follow.
+    Monitor(Box<Monitor>),
     /// The request was refused.
     Refused(WireError),
     /// The error of a Redis command.
@@ -46,7 +49,7 @@ impl Reply {
             Self::Direct(Answer::Page(page)) => page.payload_bytes() + size_of_val(&page.entries[..]),
             Self::Direct(Answer::Info(info)) => info.payload_bytes(),
             Self::Engine(Err(_)) | Self::Direct(_) | Self::Refused(_) | Self::Failed(_) => 0,
-            Self::Backup(_) | Self::Watch(_) => 0,
+            Self::Backup(_) | Self::Watch(_) | Self::Monitor(_) => 0,
         }
     }
 
@@ -68,6 +71,7 @@ impl Reply {
             Self::Direct(body) => Ok(body),
             Self::Refused(error) => Err(error),
             Self::Failed(failure) => Err(failure.into()),
+            Self::Monitor(_) => Err(internal_error()),
             Self::Backup(parts) => return Err(Streamed::Backup(parts)),
             Self::Watch(watcher) => return Err(Streamed::Watch(watcher)),
         })
@@ -81,7 +85,7 @@ impl Reply {
             Self::Engine(Err(error)) => Err(error.into()),
             Self::Failed(failure) => Err(failure),
             Self::Refused(error) => Err(error.into()),
-            Self::Direct(_) | Self::Backup(_) | Self::Watch(_) => Err(internal_error().into()),
+            Self::Direct(_) | Self::Backup(_) | Self::Watch(_) | Self::Monitor(_) => Err(internal_error().into()),
         }
     }
 }

@@ -172,6 +172,8 @@ fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String
     let (tokens, certificates) = credentials.counts();
     access.replace(credentials);
     shared.connections.wake_all();
+    // Each try of a blocked command is authorized again.
+    shared.handler.waiting().waiters.wake_all();
     Ok(format!("{tokens} tokens and {certificates} certificate names"))
 }
 

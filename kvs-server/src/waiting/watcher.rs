@@ -4,23 +4,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_commands::{Registration, Scope};
+use kvs_commands::{Registration, Request, Rights};
 use kvs_engine::Kind;
 use kvs_engine::database::split;
 use kvs_engine::feed::{Event, Feed, Position, Reading};
-use kvs_protocol::RequestId;
 use kvs_protocol::watch::{self, Watch, WatchLine};
+use kvs_protocol::{RequestId, Verb};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, timeout_at};
 
 /// A watch without changes sends its position at this interval, which is a second less than the protocol allows.
 const HEARTBEAT: Duration = watch::HEARTBEAT.saturating_sub(Duration::from_secs(1));
 
+/// The client of a watch.
+pub(crate) trait Viewer: std::fmt::Debug + Send + Sync {
+    /// Its rights now, which decide which keys it may see.
+    fn rights(&self) -> Rights;
+}
+
 /// One watch.
 #[derive(Debug)]
 pub(crate) struct Watcher {
     watch: Watch,
     database: u8,
+    viewer: Arc<dyn Viewer>,
     /// The id that each line repeats.
     id: Option<RequestId>,
     /// The memory of the prefix.
@@ -48,6 +55,7 @@ impl Watcher {
     pub(crate) fn new(
         watch: Watch,
         database: u8,
+        viewer: Arc<dyn Viewer>,
         registration: Registration,
         feed: Arc<Feed>,
         changes: Receiver<u64>,
@@ -56,6 +64,7 @@ impl Watcher {
         Self {
             watch,
             database,
+            viewer,
             id: None,
             _registration: registration,
             feed,
@@ -71,9 +80,9 @@ impl Watcher {
         self.id = id;
     }
 
-    /// The database of the watch.
-    pub(crate) fn scope(&self) -> Scope {
-        Scope::database(self.database)
+    /// A request that needs the same rights as the watch.
+    pub(crate) fn request(&self) -> Request {
+        Request::Verb(Verb::Watch(Box::default()), self.database)
     }
 
     /// Waits for the next lines. There may be none, if the changes that were read have other keys.
@@ -115,8 +124,9 @@ impl Watcher {
         if self.due_at.is_none() {
             self.write_position(lines);
         }
+        let rights = self.viewer.rights();
         for (position, event) in entries.iter().flat_map(|entry| entry.changes_after(after)) {
-            let Some(line) = self.line_of(&position, event) else { continue };
+            let Some(line) = self.line_of(&position, event, &rights) else { continue };
             // Paged strings have no values in the ring before the first watch of this server.
             if matches!(event, Event::Change { held: Some(held), .. } if held.is_paged()) {
                 return Err(End::Compacted);
@@ -134,10 +144,11 @@ impl Watcher {
     }
 
     /// The line for an event; `None` if the watch does not cover its key.
-    fn line_of(&self, position: &Position, event: &Event) -> Option<WatchLine> {
+    fn line_of(&self, position: &Position, event: &Event, rights: &Rights) -> Option<WatchLine> {
         let Event::Change { key, held, has_expired } = event else { return None };
         let (database, key) = split(key);
-        (database == self.database && key.starts_with(&self.watch.prefix)).then(|| WatchLine::Change {
+        let is_covered = database == self.database && key.starts_with(&self.watch.prefix);
+        (is_covered && rights.permit_key_in(database, key)).then(|| WatchLine::Change {
             position: position.to_string(),
             key: key.to_vec(),
             kind: held.as_ref().map(|held| held.kind.name().to_owned()),

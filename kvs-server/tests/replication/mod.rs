@@ -37,6 +37,7 @@ mod resources;
 mod shards;
 mod sizes;
 mod stores;
+mod teams;
 mod transcripts;
 mod transfers;
 mod upgrades;

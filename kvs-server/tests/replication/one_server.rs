@@ -3,6 +3,7 @@
 
 mod all_keys;
 mod connections;
+mod monitors;
 mod pipelined_sets;
 mod pipelined_subscriptions;
 mod reads;
