@@ -19,6 +19,7 @@ use support::{Server, client, fake, run, until};
 /// A secret that must not appear in any output.
 const CANARY: &str = "canary-token-of-a-writer";
 const READER: &str = "token-of-a-reader-only";
+const SHOP: &str = "token-of-the-web-shop";
 
 /// Writes the server's token file.
 fn tokens(directory: &Path) -> PathBuf {
@@ -61,6 +62,36 @@ fn a_token_and_tls_come_from_flags_and_variables() {
     assert!(line.contains("unauthenticated") && !line.contains("another-token"), "{line}");
     let missing = with_token(Path::new("/nonexistent"), &["get", "k"]);
     missing.assert_fails_naming(4, &["/nonexistent"]);
+}
+
+#[test]
+fn a_token_with_keys_exports_lists_and_imports_only_its_own() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).display().to_string();
+    let entries = format!(
+        "[{{name: a, role: write, token: {CANARY}}}, {{name: b, role: write, token: {SHOP}, keys: ['shop:*']}}]"
+    );
+    for (name, text) in [("tokens", &format!("tokens: {entries}")[..]), ("admin", CANARY), ("shop", SHOP)] {
+        fs::write(path(name), text).unwrap();
+    }
+    let server = Server::start_with(&directory.path().join("data"), &["--auth-tokens", &path("tokens")]);
+    let print = |token: &str, line: &str| server.print(&format!("--token-file {} {line}", path(token)));
+    for team in ["shop", "mail"] {
+        print("admin", &format!("set {team}:text v"));
+        print("admin", &format!("redis RPUSH {team}:list v"));
+    }
+
+    for line in ["export", "scan", "largest"] {
+        let printed = print("shop", line);
+        assert!(
+            printed.contains("shop:text") && printed.contains("shop:list") && !printed.contains("mail"),
+            "{printed}"
+        );
+    }
+    fs::write(path("export"), print("shop", "export")).unwrap();
+    print("shop", "redis DEL shop:text shop:list");
+    print("shop", &format!("import {}", path("export")));
+    assert_eq!(print("shop", "get shop:text"), "v\n");
 }
 
 /// The user may have set `KVS_TOKEN_FILE` for another server, so the error names that environment variable.

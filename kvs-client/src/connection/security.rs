@@ -102,8 +102,8 @@ pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
 }
 
 /// Parses a token from a store's Secret, which holds either a single token or the server's token file. In a token file,
-/// a token for all databases is preferred, and then one with write access. The client can't use an entry that has only the SHA-256
-/// hash of a token.
+/// a token for all data is preferred, and then one with write access. The client can't use an entry that has only the
+/// SHA-256 hash of a token.
 pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     #[derive(Deserialize)]
     struct File {
@@ -115,12 +115,19 @@ pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
         token: Option<String>,
         databases: Option<Vec<u8>>,
         flush: Option<bool>,
+        keys: Option<Vec<String>>,
+        channels: Option<Vec<String>>,
+        #[serde(default)]
+        commands: Vec<String>,
     }
     let bytes = &text_file::decode(bytes);
     let alone = parse_token(bytes);
     // Don't return the parser's error, because it could quote a token.
     let Ok(File { mut tokens }) = serde_yaml::from_slice(bytes) else { return alone };
-    tokens.sort_by_key(|entry| (entry.databases.is_some(), entry.role != "write", entry.flush == Some(false)));
+    tokens.sort_by_key(|entry| {
+        let sees_a_part = entry.databases.is_some() || entry.keys.is_some() || entry.channels.is_some();
+        (sees_a_part, entry.role != "write", !entry.commands.is_empty(), entry.flush == Some(false))
+    });
     let token = tokens.into_iter().find_map(|entry| entry.token).ok_or("holds no token that can be sent")?;
     parse_token(token.as_bytes())
 }
@@ -185,6 +192,15 @@ mod tests {
                      - {name: c, role: write, token: writer}\n";
         assert_eq!(parse_token_file(file), Ok(Token::new("writer")));
         assert!(parse_token_file(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
+    }
+
+    /// Backups and the archiver get the whole file.
+    #[test]
+    fn a_token_without_limits_is_preferred() {
+        for limit in ["databases: [1]", "keys: ['shop:*']", "channels: []", "commands: [-dump]", "flush: false"] {
+            let file = format!("tokens: [{{role: write, token: team, {limit}}}, {{role: write, token: owner}}]");
+            assert_eq!(parse_token_file(file.as_bytes()), Ok(Token::new("owner")), "{limit}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use kvs_objects::archive::changes::counted;
 use kvs_protocol::queues::{HOLD_INDEX, held_key, queue_of_held};
+use kvs_protocol::refusal::Refusal;
 
 use super::collection::{Endpoint, Kind, Part, for_each_key};
 use super::losses::Finding;
@@ -31,10 +32,7 @@ pub(super) async fn find(
     prefix: &[u8],
     cause: &str,
 ) -> Result<Option<Finding>, Error> {
-    // Redis has no holds, so it does not matter that its permissions or its cluster may refuse this key.
-    let index = source.send(database, &[vec![b"HKEYS".to_vec(), HOLD_INDEX.to_vec()]]).await?.pop();
-    let fields = index.and_then(Reply::into_array).unwrap_or_default();
-    let mut queues = Vec::from_iter(fields.into_iter().filter_map(Reply::into_bytes));
+    let mut queues = queues(source, database).await?;
     queues.retain(|queue| queue.starts_with(prefix));
 
     let keys = Vec::from_iter(queues.iter().map(|queue| held_key(queue)));
@@ -48,4 +46,21 @@ pub(super) async fn find(
         Loss::HeldJobs,
         format!("database {database} had {jobs}, of queues such as '{queue}', and {cause}; {ADVICE}"),
     )))
+}
+
+/// The queues of a database that may have held jobs.
+async fn queues(source: &mut impl Endpoint, database: u32) -> Result<Vec<Vec<u8>>, Error> {
+    let names = |reply: Option<Reply>| {
+        reply.and_then(Reply::into_array).unwrap_or_default().into_iter().filter_map(Reply::into_bytes)
+    };
+
+    // Redis has no holds, so it does not matter that its permissions or its cluster may refuse this key.
+    let index = source.send(database, &[vec![b"HKEYS".to_vec(), HOLD_INDEX.to_vec()]]).await?.pop();
+    if !index.as_ref().and_then(Reply::error).is_some_and(|text| Refusal::Rule.is_quoted_in(text)) {
+        return Ok(names(index).collect());
+    }
+
+    // A token with `keys` can't read the index, but it finds the holds of its own queues.
+    let held = source.send(database, &[vec![b"KEYS".to_vec(), held_key(b"*")]]).await?.pop();
+    Ok(names(held).filter_map(|key| queue_of_held(&key).map(<[u8]>::to_vec)).collect())
 }
