@@ -263,6 +263,24 @@ fn a_paged_string_is_a_string_in_a_history_a_restore_and_an_export() {
 }
 
 #[test]
+fn the_history_of_a_removed_key_has_the_command_that_restores_it() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+    for line in ["SET cart old", "MSET cart new cart:2 other", "DEL cart cart:2"] {
+        client.run(line);
+        moment();
+    }
+    scene.wait_until_archived();
+
+    let notes = scene.run("kvs-client history --from TARGET cart").errors;
+    let command = notes.lines().find_map(|line| line.split_once("the last removal: ")).expect(&notes).1;
+    scene.succeed(&format!("{} --yes --addr {}", command.replace('\'', ""), server.addr));
+    assert_eq!(client.run("MGET cart cart:2"), Reply::Array(vec![Reply::Bulk("new".into()), Reply::Nil]));
+}
+
+#[test]
 fn the_history_of_a_prefix_has_the_time_that_undoes_a_mistake() {
     let scene = Scene::new(None);
     let server = scene.member("data");
