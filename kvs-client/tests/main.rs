@@ -3,6 +3,7 @@
 
 mod archive;
 mod bench;
+mod busiest;
 mod changes;
 mod collections;
 mod command_line;

@@ -136,6 +136,17 @@ Examples:
               value_parser = clap::value_parser!(u64).range(1..))]
         sample: u64,
     },
+    /// Sample the requests of all members and shards, and print the busiest keys, prefixes, commands and clients
+    #[command(after_help = "Examples:\n  kvs-client busiest\n  kvs-client busiest --seconds 30 --limit 3 -o json")]
+    Busiest {
+        /// The duration of the sample
+        #[arg(long, value_name = "SECONDS", default_value_t = 3, env = "KVS_BUSIEST_SECONDS",
+              value_parser = clap::value_parser!(u32).range(1..=3_600))]
+        seconds: u32,
+        /// The number of lines in each list
+        #[arg(long, value_name = "NUMBER", default_value_t = 10, env = "KVS_BUSIEST_LIMIT")]
+        limit: usize,
+    },
     /// Run any command of Redis, such as HGETALL; at the prompt, type the command alone
     #[command(
         after_help = "Examples:\n  kvs-client redis LLEN jobs\n  kvs-client redis CLIENT LIST --store default/quickstart"
@@ -165,7 +176,7 @@ Examples:
     /// Print the address, response time and state of a server
     #[command(after_help = "Examples:\n  kvs-client status\n  kvs-client status --watch --every 5")]
     Status {
-        /// Print the activity every second: requests, latencies, pool, log, compaction; end with Ctrl-C
+        /// Print the activity of all members every second: requests, latencies, pool, log, compaction; end with Ctrl-C
         #[arg(long, env = "KVS_STATUS_WATCH", value_parser = BoolishValueParser::new())]
         watch: bool,
         /// With --watch, the time between updates

@@ -7,7 +7,7 @@ pub(super) type Group = (&'static str, &'static [&'static str]);
 
 pub(super) const OF_CLIENT: &[Group] = &[
     ("Commands for keys", &["set", "get", "rm", "exists", "expire", "ttl", "add", "batch", "redis", "repl"]),
-    ("Commands for many keys", &["scan", "keys", "count", "largest", "watch", "clear"]),
+    ("Commands for many keys", &["scan", "keys", "count", "largest", "busiest", "watch", "clear"]),
     ("Commands that inspect a store", &["status", "check", "bench"]),
     ("Commands that save data and bring it back", &["backup", "archive", "backups", "history", "restore"]),
     ("Commands that move or give up data", &["import", "export", "hand-over", "forfeit", "compact"]),

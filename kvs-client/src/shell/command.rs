@@ -1,6 +1,8 @@
 //! Runs `check` and the commands that read or change keys. Each command sends its requests and prints the results.
 
+mod busiest;
 mod change;
+mod grouping;
 mod largest;
 mod prefixes;
 mod redis;
@@ -61,6 +63,7 @@ pub(crate) async fn run(
             prefixes::run(session, &prefix.into_vec(), limit, sample, output).await
         }
         DataCommand::Largest { prefix, limit, .. } => largest::run(session, prefix.into_vec(), limit, output).await,
+        DataCommand::Busiest { seconds, limit } => busiest::run(session, seconds, limit, output).await,
         DataCommand::Redis { words } => {
             redis::run(session, &words.into_iter().map(OsString::into_vec).collect::<Vec<_>>(), output).await
         }

@@ -135,7 +135,7 @@ impl RedisConnection {
         let broken = |cause: io::Error| Error::Broken {
             place: self.place.clone(),
             cause: cause.to_string(),
-            advice: "subscribe again",
+            advice: "send the command again",
         };
         read_reply(&mut self.reader, 0).await.map_err(broken)
     }
@@ -227,7 +227,7 @@ impl RedisConnection {
         match text.split(' ').next().unwrap_or_default() {
             "NOAUTH" => Error::Security(format!("{refusal}; give its password with --redis-password-file FILE")),
             // The limits of a store's token.
-            "NOPERM" if Refusal::Flush.is_quoted_in(text) || Refusal::Database.is_quoted_in(text) => {
+            "NOPERM" if [Refusal::Flush, Refusal::Database, Refusal::Rule].iter().any(|it| it.is_quoted_in(text)) => {
                 Error::Security(refusal)
             }
             "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),

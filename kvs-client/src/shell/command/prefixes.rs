@@ -2,12 +2,11 @@
 //!
 //! The `kvs` engine scans in the order of a keyed hash, so the first keys of a scan are a random sample.
 
-mod grouping;
-
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{Answer, Entry, ErrorCode, Page, Verb};
 use serde_json::json;
 
+use super::grouping::{self, Sum};
 use crate::connection::redis::Reply;
 use crate::connection::session::Session;
 use crate::connection::shards::Router;
@@ -15,8 +14,6 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, print_info};
 use crate::transfer::collection::{Endpoint as _, StoreEndpoint};
-
-use grouping::Sum;
 
 /// The number of keys that are measured in one pipeline.
 const PAGE_KEYS: u32 = 1000;
@@ -107,9 +104,10 @@ impl Survey<'_> {
         }
         for (Entry { mut key, expires_at_ms, .. }, size) in entries.into_iter().zip(sizes) {
             let Some(value_bytes) = size.count() else { continue };
-            let bytes = RECORD_BYTES + key.len() + value_bytes;
+            let bytes = (RECORD_BYTES + key.len() + value_bytes) as f64;
+            let lasting_weight = if expires_at_ms.is_some() { 0.0 } else { bytes };
             key.truncate(MAX_KEY_BYTES);
-            self.keys.push(Sum::of_key(database, key, bytes, expires_at_ms.is_some()));
+            self.keys.push(Sum { lasting_weight, ..Sum::of_key(database, key, bytes) });
         }
         Ok(())
     }
@@ -123,21 +121,17 @@ fn print(sums: &[Sum], limit: usize, is_estimate: bool, output: Output) -> Resul
         output.report(&row(["BYTES", "SHARE", "KEYS", "NO-TTL", "DB", "PREFIX"].map(str::to_owned)), &().into())?;
     }
     let percent = |part: f64, whole: f64| format!("{:.0}%", 100.0 * part / whole.max(1.0));
-    let total_bytes = sums.iter().map(|sum| sum.bytes).sum();
+    let total_bytes = sums.iter().map(|sum| sum.weight).sum();
     for sum in sums.iter().take(limit) {
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "these are sums of sizes")]
-        let [bytes, keys, lasting_bytes] = [sum.bytes, sum.keys, sum.lasting_bytes].map(|it| it.round() as u64);
-        let (share, lasting) = (percent(sum.bytes, total_bytes), percent(sum.lasting_bytes, sum.bytes));
+        let [bytes, lasting_bytes] = [sum.weight, sum.lasting_weight].map(|it| it.round() as u64);
+        let keys = sum.whole_keys();
+        let (share, lasting) = (percent(sum.weight, total_bytes), percent(sum.lasting_weight, sum.weight));
         let prefix = escape::bytes(&sum.prefix).to_string();
-        let name = match (keys, sum.is_rest) {
-            (1, _) => prefix.clone(),
-            (_, true) => format!("{prefix}* (the rest)"),
-            (_, false) => format!("{prefix}*"),
-        };
         let object = json!({"db": sum.database, "prefix": prefix, "rest": sum.is_rest, "keys": keys, "bytes": bytes,
                             "bytesWithoutTtl": lasting_bytes, "estimated": is_estimate});
         output.report(
-            &row([bytes.to_string(), share, keys.to_string(), lasting, sum.database.to_string(), name]),
+            &row([bytes.to_string(), share, keys.to_string(), lasting, sum.database.to_string(), sum.name()]),
             &object,
         )?;
     }

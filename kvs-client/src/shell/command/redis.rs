@@ -39,7 +39,7 @@ const SCRIPTS: [&str; 3] = ["eval", "evalsha", "fcall"];
 /// The advice for a command without a reply.
 const UNANSWERED: &str = "the command may have run; check before you send it again";
 
-/// Runs a command. After a subscription, prints messages until Ctrl-C.
+/// Runs a command. After a subscription or `MONITOR`, prints messages until Ctrl-C.
 pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output) -> Result<(), Error> {
     let name = String::from_utf8_lossy(&words[0]).to_ascii_lowercase();
     let (was_queued, was_watching) = (session.is_in_transaction(), session.is_watching);
@@ -73,7 +73,8 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
         None => connect(session).await?,
     };
     let is_subscription = name.ends_with("subscribe") && !name.ends_with("unsubscribe");
-    let limit = if is_subscription || WAITING.contains(&&name[..]) { Duration::MAX } else { session.timeout };
+    let is_streamed = is_subscription || name == "monitor";
+    let limit = if is_streamed || WAITING.contains(&&name[..]) { Duration::MAX } else { session.timeout };
     let mut reply = ask(&mut redis, session, words, limit).await?;
     let mut attempts = Retry::new(session.timeout);
     while !was_queued && !was_watching && is_refused_for_now(&name, &reply) && attempts.pause().await {
@@ -90,7 +91,7 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
         }
         reply = ask(&mut redis, session, words, limit).await?;
     }
-    while is_subscription && reply.error().is_none() {
+    while is_streamed && reply.error().is_none() {
         print(&reply, output)?;
         reply = redis.connection.next_message().await?;
     }
@@ -115,13 +116,13 @@ fn without_secrets(error: &str, words: &[Vec<u8>]) -> String {
 }
 
 /// Whether the server has not run a command, because it has no leader or is overloaded.
-fn is_refused_for_now(name: &str, reply: &Reply) -> bool {
+pub(super) fn is_refused_for_now(name: &str, reply: &Reply) -> bool {
     let word = reply.error().and_then(|text| text.split(' ').next());
     word == Some("LOADING") || word == Some("BUSY") && !SCRIPTS.contains(&name)
 }
 
 /// Connects. For a store, waits until Kubernetes has a ready pod.
-async fn connect(session: &mut Session) -> Result<Redis, Error> {
+pub(super) async fn connect(session: &mut Session) -> Result<Redis, Error> {
     let mut retry = Retry::new(session.timeout);
     loop {
         match session.connect::<RedisConnection>(Idempotency::NotIdempotent, retry.left()).await {

@@ -1,5 +1,6 @@
-//! `status --watch`: shows the activity of a server, computed from the difference between successive responses to
-//! `info`.
+//! `status --watch`: shows the activity of a store, computed from the difference between successive responses to
+//! `info`. Clients, requests, latencies and pools are those of all members. Each member has the same log and files, so
+//! these come from the one that the client has reached.
 //!
 //! ```text
 //! 12:00:07 UTC  127.0.0.1:4000  12 clients  1000000 keys
@@ -9,16 +10,20 @@
 //!   log        4.1 MB/s   1310 syncs/s   sync p99 640.0 us
 //!   files      4   20.1 MB live   3.3 MB dead
 //!   compaction 2 done   0 failed   idle   backlog 0 B
+//!   member     52308/s   10 clients   10.0.0.1:4001
+//!   member     2/s   2 clients   10.0.0.2:4001
+//!   member     no response   10.0.0.3:4001
 //! ```
 //!
 //! Invariants: on a terminal, each update overwrites the previous update. For that to work, the lines fit into 80
 //! columns and never wrap. In a pipe or file, the updates are appended. In JSON, each update is one object on one line.
-//! Only numbers are taken from the server's response.
+//! Only numbers and the escaped names of members are taken from the server's response.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use kvs_protocol::Info;
+use kvs_protocol::{ErrorCode, Info, LOADS_SECTION};
 use serde_json::{Value, json};
 
 use super::format::{size, time};
@@ -28,11 +33,16 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
 
-/// The counters of a server at one time.
+/// The counters of a group at one time.
 struct Snapshot {
     at: Instant,
     info: Info,
+    /// The load of each member; null if it has not responded.
+    loads: BTreeMap<String, Value>,
 }
+
+/// The load of a member at the start and at the end of an interval.
+type Loads<'a> = (&'a Value, &'a Value);
 
 /// The buckets of a histogram, as pairs of upper bound in seconds and cumulative count. The last bound is infinite.
 type Buckets = Vec<(f64, u64)>;
@@ -49,7 +59,8 @@ pub(crate) async fn watch(
     for mut server in session.servers().await? {
         servers.push((snapshot(&mut server).await?, server));
     }
-    for round in 0..count.unwrap_or(u64::MAX) {
+    let mut drawn_lines = 0;
+    for _ in 0..count.unwrap_or(u64::MAX) {
         tokio::time::sleep(every).await;
         let mut activities = Vec::new();
         for (before, server) in &mut servers {
@@ -61,7 +72,8 @@ pub(crate) async fn watch(
         if output == Output::Json {
             activities.iter().try_for_each(|activity| output.done(activity))?;
         } else if redraws {
-            let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
+            let back = if drawn_lines > 0 { format!("\x1b[{drawn_lines}A\x1b[J") } else { String::new() };
+            drawn_lines = text.lines().count();
             output::write(&[(back + &output::without_wrapping(&text)).as_bytes()])?;
         } else {
             output::write(&[text.as_bytes()])?;
@@ -71,42 +83,61 @@ pub(crate) async fn watch(
 }
 
 async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
-    // The server sends the section `load` only if the client asks for it.
-    let mut info = session.info(Some("load")).await?;
-    info.sections.extend(session.info(None).await?.sections);
-    Ok(Snapshot { at: Instant::now(), info })
+    let info = session.info(None).await?;
+    // The members count when the request arrives. One that hangs delays only the response.
+    let at = Instant::now();
+    let loads = match session.info(Some(LOADS_SECTION)).await {
+        // A server of 0.9.0 reports only its own load.
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
+            let mut load = json!(session.info(Some("load")).await?.sections.get("load"));
+            load["connectedClients"] = json!(info.get("clients", "connectedClients"));
+            [(session.place(), load)].into()
+        }
+        result => result?.sections.remove(LOADS_SECTION).unwrap_or_default(),
+    };
+    Ok(Snapshot { at, info, loads })
 }
 
 /// Computes the rates and latencies between two snapshots, and returns them as JSON. Gauges, such as the number of
 /// keys, come from `now`. An unreported gauge or quantile is null, and an unreported rate is zero.
 fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
-    let rate = |section: &str, field: &str| {
-        let count = |snapshot: &Snapshot| snapshot.info.get(section, field).and_then(Value::as_f64).unwrap_or(0.0);
-        (count(now) - count(before)).max(0.0) / seconds
+    let per_second = |before: Option<&Value>, now: Option<&Value>| {
+        let [before, now] = [before, now].map(|count| count.and_then(Value::as_f64).unwrap_or(0.0));
+        (now - before).max(0.0) / seconds
     };
-    let quantile = |field: &str, share: f64| {
-        quantile(&difference(&buckets(&before.info, field), &buckets(&now.info, field)), share)
+    let loads_of = |member: &str| {
+        let loads = before.loads.get(member).zip(now.loads.get(member));
+        loads.filter(|(before, now)| before.is_object() && now.is_object())
     };
+    let loads: Vec<Loads<'_>> = now.loads.keys().filter_map(|member| loads_of(member)).collect();
+
+    let rate_of = |(before, now): Loads<'_>, field: &str| per_second(before.get(field), now.get(field));
+    let rate = |field: &str| loads.iter().fold(0.0, |sum, loads| sum + rate_of(*loads, field));
+    let sum = |field: &str| now.loads.values().filter_map(|load| load[field].as_u64()).reduce(u64::saturating_add);
+    let quantile = |field: &str, share: f64| quantile(&new_observations(&loads, field), share);
     let store = |field: &str| now.info.get("store", field);
+    let store_rate = |field: &str| per_second(before.info.get("store", field), store(field));
+    let member = |(address, load): (&String, &Value)| {
+        let rate = loads_of(address).map(|loads| rate_of(loads, "done"));
+        json!({"address": address, "donePerSecond": rate, "clients": load["connectedClients"]})
+    };
     json!({
         "place": place,
-        "requestsPerSecond": {
-            "done": rate("load", "done"), "refused": rate("load", "refused"), "failed": rate("load", "failed"),
-        },
+        "requestsPerSecond": {"done": rate("done"), "refused": rate("refused"), "failed": rate("failed")},
         "latencySeconds": {
             "p50": quantile("secondsBuckets", 0.5),
             "p99": quantile("secondsBuckets", 0.99),
             "p999": quantile("secondsBuckets", 0.999),
         },
         "pool": {
-            "busyThreads": rate("load", "poolBusySeconds"),
-            "threads": now.info.get("load", "threads"),
+            "busyThreads": rate("poolBusySeconds"),
+            "threads": sum("threads"),
             "waitP99Seconds": quantile("poolWaitSecondsBuckets", 0.99),
         },
         "log": {
-            "writtenBytesPerSecond": rate("store", "appendedBytes"),
-            "syncsPerSecond": rate("store", "syncs"),
+            "writtenBytesPerSecond": store_rate("appendedBytes"),
+            "syncsPerSecond": store_rate("syncs"),
             "syncP99Seconds": quantile("syncSecondsBuckets", 0.99),
             "segments": store("segments"),
             "liveBytes": store("liveBytes"),
@@ -119,7 +150,8 @@ fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
             "backlogBytes": store("compactionBacklogBytes"),
         },
         "keys": store("keys"),
-        "clients": now.info.get("clients", "connectedClients"),
+        "clients": sum("connectedClients"),
+        "members": Vec::from_iter(now.loads.iter().map(member)),
     })
 }
 
@@ -147,11 +179,31 @@ fn text(activity: &Value) -> String {
         format!("  files      {}   {live} live   {dead} dead", count(&log["segments"])),
         format!("  compaction {compactions} done   {failures} failed   {state}   backlog {backlog}"),
     ];
-    lines.map(|line| line + "\n").concat()
+    let members = activity["members"].as_array().filter(|members| members.len() > 1);
+    lines.into_iter().chain(members.into_iter().flatten().map(member_text)).map(|line| line + "\n").collect()
 }
 
-fn buckets(info: &Info, field: &str) -> Buckets {
-    let pairs = info.get("load", field).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
+fn member_text(member: &Value) -> String {
+    let address = escape::line(member["address"].as_str().unwrap_or_default());
+    match member["donePerSecond"].as_f64() {
+        Some(rate) => {
+            format!("  member     {rate:.0}/s   {} clients   {address}", member["clients"].as_u64().unwrap_or(0))
+        }
+        None => format!("  member     no response   {address}"),
+    }
+}
+
+/// The observations of all members in one histogram.
+fn new_observations(loads: &[Loads<'_>], field: &str) -> Buckets {
+    let each = loads.iter().map(|(before, now)| difference(&buckets(before, field), &buckets(now, field)));
+    let add = |sum: Buckets, next: Buckets| {
+        sum.into_iter().zip(next).map(|((bound, count), (_, more))| (bound, count + more)).collect()
+    };
+    each.reduce(add).unwrap_or_default()
+}
+
+fn buckets(load: &Value, field: &str) -> Buckets {
+    let pairs = load[field].as_array().map(Vec::as_slice).unwrap_or_default();
     pairs.iter().filter_map(|pair| Some((pair[0].as_f64().unwrap_or(f64::INFINITY), pair[1].as_u64()?))).collect()
 }
 
@@ -194,12 +246,29 @@ mod tests {
         assert_eq!(difference(&now, &before), before, "the server has restarted");
     }
 
+    #[test]
+    fn the_members_that_have_responded_twice_are_summed_up() {
+        let start = Instant::now();
+        let snapshot = |seconds, loads| Snapshot {
+            at: start + Duration::from_secs(seconds),
+            info: Info::default(),
+            loads: serde_json::from_value(loads).unwrap(),
+        };
+        let load = |done: u64| json!({"done": done, "connectedClients": 2});
+        let before = snapshot(0, json!({"a": load(10), "b": load(500), "c": null}));
+        let now = snapshot(2, json!({"a": load(14), "b": load(900), "c": load(70_000)}));
+
+        let text = text(&between(&before, &now, "here"));
+        assert!(text.contains("6 clients") && text.contains("requests   202/s"), "{text}");
+        assert!(text.ends_with("200/s   2 clients   b\n  member     no response   c\n"), "{text}");
+    }
+
     /// If the server does not report a figure, the output must not show zero. A zero would look like data loss.
     #[test]
     fn unreported_figures_are_printed_as_dashes() {
         let snapshot = || {
             let info = serde_json::from_value(json!({"store": {"diskBytes": 7, "syncs": 2}})).unwrap();
-            Snapshot { at: Instant::now(), info }
+            Snapshot { at: Instant::now(), info, loads: BTreeMap::new() }
         };
         let activity = between(&snapshot(), &snapshot(), "here");
         let text = text(&activity);

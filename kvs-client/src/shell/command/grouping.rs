@@ -2,11 +2,13 @@
 //!
 //! Invariant: each key counts in exactly one group.
 
+use crate::escape;
+
 /// The bytes that end a word.
 const SEPARATORS: &[u8] = b":-_./|";
-/// A word needs this share of all bytes for a group of its own.
+/// A word needs this share of the whole weight for a group of its own.
 const MIN_SHARE: f64 = 0.005;
-/// A word with a digit is probably an id, unless it has this share of the bytes with the same start.
+/// A word with a digit is probably an id, unless it has this share of the weight with the same start.
 const MIN_SHARE_OF_ID: f64 = 0.25;
 
 /// One key, or a group of keys. The key of a sample stands for several.
@@ -17,28 +19,36 @@ pub(super) struct Sum {
     /// Whether other groups have further keys with this prefix.
     pub(super) is_rest: bool,
     pub(super) keys: f64,
-    pub(super) bytes: f64,
-    /// The bytes of the keys without a TTL.
-    pub(super) lasting_bytes: f64,
+    /// The bytes of the keys, or their requests.
+    pub(super) weight: f64,
+    /// The weight of the keys without a TTL.
+    pub(super) lasting_weight: f64,
 }
 
 impl Sum {
-    pub(super) fn of_key(database: u8, key: Vec<u8>, bytes: usize, has_ttl: bool) -> Self {
-        let bytes = bytes as f64;
-        Self {
-            database,
-            prefix: key,
-            is_rest: false,
-            keys: 1.0,
-            bytes,
-            lasting_bytes: if has_ttl { 0.0 } else { bytes },
+    pub(super) fn of_key(database: u8, key: Vec<u8>, weight: f64) -> Self {
+        Self { database, prefix: key, keys: 1.0, weight, ..Self::default() }
+    }
+
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "this is a sum of counts")]
+    pub(super) fn whole_keys(&self) -> u64 {
+        self.keys.round() as u64
+    }
+
+    /// The only key, or the prefix with a `*`.
+    pub(super) fn name(&self) -> String {
+        let prefix = escape::bytes(&self.prefix);
+        match (self.whole_keys(), self.is_rest) {
+            (1, _) => prefix,
+            (_, true) => format!("{prefix}* (the rest)"),
+            (_, false) => format!("{prefix}*"),
         }
     }
 
     pub(super) fn scale(&mut self, factor: f64) {
         self.keys *= factor;
-        self.bytes *= factor;
-        self.lasting_bytes *= factor;
+        self.weight *= factor;
+        self.lasting_weight *= factor;
     }
 
     /// The word at an offset, with its separator.
@@ -47,28 +57,28 @@ impl Sum {
     }
 }
 
-/// The groups of some keys, the largest first.
+/// The groups of some keys, the heaviest first.
 pub(super) fn group(mut keys: Vec<Sum>) -> Vec<Sum> {
     keys.sort_unstable_by(|one, other| (one.database, &one.prefix).cmp(&(other.database, &other.prefix)));
-    let (min_bytes, mut groups) = (MIN_SHARE * bytes_of(&keys), Vec::new());
+    let (min_weight, mut groups) = (MIN_SHARE * weight_of(&keys), Vec::new());
     for of_database in keys.chunk_by(|one, next| one.database == next.database) {
-        split(of_database, 0, min_bytes, &mut groups);
+        split(of_database, 0, min_weight, &mut groups);
     }
-    groups.sort_by(|one, other| other.bytes.total_cmp(&one.bytes));
+    groups.sort_by(|one, other| other.weight.total_cmp(&one.weight));
     groups
 }
 
 /// Adds the groups of sorted keys that share their first `offset` bytes.
-fn split(keys: &[Sum], offset: usize, min_bytes: f64, groups: &mut Vec<Sum>) {
-    let (min_bytes_of_id, mut rest) = (min_bytes.max(MIN_SHARE_OF_ID * bytes_of(keys)), Vec::new());
+fn split(keys: &[Sum], offset: usize, min_weight: f64, groups: &mut Vec<Sum>) {
+    let (min_weight_of_id, mut rest) = (min_weight.max(MIN_SHARE_OF_ID * weight_of(keys)), Vec::new());
     for part in keys.chunk_by(|one, next| one.word_at(offset) == next.word_at(offset)) {
         let word = part[0].word_at(offset);
         let is_id = word.iter().any(u8::is_ascii_digit);
         // Without --by-prefix, the command lists the single keys below a prefix.
         let is_single = part.len() == 1 && offset > 0;
-        let needed_bytes = if is_id { min_bytes_of_id } else { min_bytes };
-        if !word.is_empty() && !is_single && bytes_of(part) > needed_bytes {
-            split(part, offset + word.len(), min_bytes, groups);
+        let needed_weight = if is_id { min_weight_of_id } else { min_weight };
+        if !word.is_empty() && !is_single && weight_of(part) > needed_weight {
+            split(part, offset + word.len(), min_weight, groups);
         } else {
             rest.extend(part);
         }
@@ -82,14 +92,14 @@ fn split(keys: &[Sum], offset: usize, min_bytes: f64, groups: &mut Vec<Sum>) {
     let mut sum = Sum { database: first.database, prefix, is_rest, ..Sum::default() };
     for key in rest {
         sum.keys += key.keys;
-        sum.bytes += key.bytes;
-        sum.lasting_bytes += key.lasting_bytes;
+        sum.weight += key.weight;
+        sum.lasting_weight += key.lasting_weight;
     }
     groups.push(sum);
 }
 
-fn bytes_of(keys: &[Sum]) -> f64 {
-    keys.iter().map(|key| key.bytes).sum()
+fn weight_of(keys: &[Sum]) -> f64 {
+    keys.iter().map(|key| key.weight).sum()
 }
 
 #[cfg(test)]
@@ -100,9 +110,9 @@ mod tests {
     fn the_keys_of_usual_libraries_form_one_group_each() {
         let patterns =
             ["celery-task-meta-#-a#", "bull:mail:100#", ":1:sessions.cache#", "bull:video:#:logs", "user:#:cart"];
-        let mut keys = vec![Sum::of_key(0, b"celery".into(), 5_000, false)];
-        for (pattern, bytes) in patterns.into_iter().zip([500, 400, 300, 200, 100]) {
-            keys.extend((0..100).map(|id| Sum::of_key(0, pattern.replace('#', &id.to_string()).into(), bytes, false)));
+        let mut keys = vec![Sum::of_key(0, b"celery".into(), 5_000.0)];
+        for (pattern, bytes) in patterns.into_iter().zip([500.0, 400.0, 300.0, 200.0, 100.0]) {
+            keys.extend((0..100).map(|id| Sum::of_key(0, pattern.replace('#', &id.to_string()).into(), bytes)));
         }
         let found = Vec::from_iter(group(keys).iter().map(|it| format!("{} {}", it.prefix.escape_ascii(), it.keys)));
         let expected =
