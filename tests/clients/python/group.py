@@ -71,9 +71,9 @@ class Programs(contextlib.ExitStack):
 class Store:
     """The members, and a forwarder that stands for the Service. It prefers the leader, so a kill breaks all connections."""
 
-    def __init__(self, programs, server):
+    def __init__(self, programs, server, tokens=TOKEN):
         ports = free_ports(6)
-        self.programs, self.server, self.token_file = programs, server, programs.write("token", TOKEN)
+        self.programs, self.server, self.token_file = programs, server, programs.write("token", tokens)
         self.peers = {port: f"{HOST}:{peer}" for port, peer in zip(ports, ports[3:])}
         self.members, self.clients, self.lost_requests, self.silent_member = {}, [], set(), None
         self.start_missing_members()
