@@ -40,7 +40,7 @@ jobs:
       - name: Test the escapes of records on this CPU
         shell: bash
         run: |
-          cargo test --locked --package kvs-engine --lib record::escapes:: | tee "$RUNNER_TEMP/escapes.log"
+          cargo test --locked --package kvs-escapes --lib | tee "$RUNNER_TEMP/escapes.log"
           grep --quiet 'test result: ok\. [1-9]' "$RUNNER_TEMP/escapes.log"
       - run: make dist
       - name: Start a store from the tarball

@@ -76,24 +76,18 @@ pub(crate) fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
     out.push(b'"');
 }
 
-/// Whether bytes are UTF-8 that needs no escapes in a JSON string.
-pub(crate) fn is_plain(bytes: &[u8]) -> bool {
-    needs_no_escape(bytes) && std::str::from_utf8(bytes).is_ok()
-}
-
-/// Whether no byte needs a JSON escape. The loop has no early exit, so that the compiler can vectorize it.
-fn needs_no_escape(bytes: &[u8]) -> bool {
-    !bytes.iter().fold(false, |found, byte| found | (*byte < b' ') | (*byte == b'"') | (*byte == b'\\'))
+/// The text of the inside of a JSON string; `None` if that is invalid.
+pub(crate) fn unescaped(json: &[u8]) -> Option<Vec<u8>> {
+    let mut text = Vec::new();
+    kvs_escapes::unescape(json, &mut text).then_some(text)
 }
 
 /// Appends a JSON string.
 pub(crate) fn write_string(out: &mut Vec<u8>, text: &str) {
-    if needs_no_escape(text.as_bytes()) {
-        out.push(b'"');
-        out.extend_from_slice(text.as_bytes());
-        return out.push(b'"');
-    }
-    serde_json::to_writer(out, text).expect("writing a string into memory can't fail");
+    out.push(b'"');
+    let is_written = kvs_escapes::escape(text.as_bytes(), usize::MAX, out);
+    debug_assert!(is_written, "the text is UTF-8");
+    out.push(b'"');
 }
 
 /// Appends `,"db":..`. Database 0 is left out.

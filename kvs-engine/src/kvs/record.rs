@@ -9,7 +9,6 @@
 //! The short form saves 22 bytes for each set, which is a tenth of the log if values are short.
 
 pub mod entry_text;
-pub(crate) mod escapes;
 mod parser;
 
 use std::borrow::Cow;
@@ -149,7 +148,7 @@ fn append_field_within(payload: &mut Vec<u8>, name: &str, bytes: &[u8], max_esca
     payload.extend_from_slice(name.as_bytes());
     let end_of_name = payload.len();
     payload.extend_from_slice(b"\":\"");
-    if escapes::escape(bytes, max_escape_bytes, payload) {
+    if kvs_escapes::escape(bytes, max_escape_bytes, payload) {
         return payload.push(b'"');
     }
 

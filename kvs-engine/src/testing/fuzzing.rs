@@ -85,11 +85,6 @@ pub fn check_record(payload: &[u8], key: &[u8]) {
     }
 }
 
-/// Checks that escaping and unescaping `bytes` gives the results of serde_json, in the form for each kind of CPU.
-pub fn check_escapes(bytes: &[u8]) {
-    record::escapes::compare_with_serde_json(bytes);
-}
-
 /// Checks that a valid manifest stays the same when it is written and read again.
 pub fn check_manifest(storage: &dyn Storage) {
     let Ok(Some(manifest)) = Manifest::read(storage) else { return };

@@ -1,25 +1,24 @@
-//! Decodes the `get` and `set` requests of most clients without the JSON parser. This fast path accepts one exact
-//! format, with strings that need no escapes.
-//!
-//! On 2 x86-64 cores, decoding a `get` takes 50 ns (JSON parser: 200 ns). A 150-byte `set` takes 110 ns (JSON parser:
-//! 300 ns).
+//! Decodes the `get` and `set` requests of most clients without the JSON parser, which takes three times as long for a
+//! short request, and ten times as long for a value that is JSON itself. This fast path accepts one exact format.
 //!
 //! Invariant: if the fast path accepts a line, the JSON parser would decode it to the same request. All other lines are
 //! left to the JSON parser.
 
+use kvs_escapes::string_end;
+
 use super::Verb;
-use crate::text::is_plain;
+use crate::text::unescaped;
 
 /// Decodes a line in the fast path's format; `None` for any other line.
 pub(super) fn decode(line: &[u8]) -> Option<Verb> {
     let verb = line.strip_prefix(b"{\"")?.strip_suffix(b"\"}}")?;
     if let Some(key) = verb.strip_prefix(b"get\":{\"key\":\"") {
-        return is_plain(key).then(|| Verb::Get { key: key.to_vec() });
+        return Some(Verb::Get { key: unescaped(key)? });
     }
     let rest = verb.strip_prefix(b"set\":{\"key\":\"")?;
-    let (key, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'"')?);
+    let (key, rest) = rest.split_at(string_end(rest)?);
     let value = rest.strip_prefix(b"\",\"value\":\"")?;
-    (is_plain(key) && is_plain(value)).then(|| Verb::Set { key: key.to_vec(), value: value.to_vec() })
+    Some(Verb::Set { key: unescaped(key)?, value: unescaped(value)? })
 }
 
 #[cfg(test)]
@@ -28,12 +27,13 @@ mod tests {
     use crate::request::decode::parse;
 
     #[test]
-    fn only_plain_gets_and_sets_take_the_fast_path() {
+    fn only_gets_and_sets_without_options_take_the_fast_path() {
         assert_eq!(decode(br#"{"get":{"key":"a b"}}"#), Some(Verb::Get { key: b"a b".to_vec() }));
-        let set = Verb::Set { key: "k".into(), value: "é".into() };
-        assert_eq!(decode(r#"{"set":{"key":"k","value":"é"}}"#.as_bytes()), Some(set));
+        let set = Verb::Set { key: "k".into(), value: "[\"é\"]".into() };
+        assert_eq!(decode(r#"{"set":{"key":"k","value":"[\"é\"]"}}"#.as_bytes()), Some(set));
         for other in [
-            r#"{"get":{"key":"a\u0041"}}"#,
+            r#"{"get":{"key":"a\ud800"}}"#,
+            r#"{"get":{"key":"a\"}}"#,
             r#"{"get":{"key":"a"}}}"#,
             r#"{"get":{"key":"a"},"id":"}}"#,
             r#"{"get":{"key":"a","key":"b"}}"#,

@@ -12,8 +12,8 @@ fuzz_target!(|input: &[u8]| {
     let Some((&count, rest)) = input.split_first() else { return };
     let (key, payload) = rest.split_at(rest.len().min(usize::from(count)));
     fuzzing::check_record(payload, key);
-    fuzzing::check_escapes(key);
-    fuzzing::check_escapes(payload);
+    kvs_escapes::compare_with_serde_json(key);
+    kvs_escapes::compare_with_serde_json(payload);
     if !payload.contains(&b'\n') {
         fuzzing::check_line(&fuzzing::line(u64::from(count), 0, payload));
     }

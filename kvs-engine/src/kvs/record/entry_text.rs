@@ -6,7 +6,8 @@
 
 use base64::Engine as _;
 
-use super::escapes::{escape, string_end, unescape};
+use kvs_escapes::{escape, string_end, unescape};
+
 use super::{BASE64, append_base64_digits};
 use crate::interface::text;
 

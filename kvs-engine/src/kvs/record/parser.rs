@@ -10,7 +10,8 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use super::escapes::unescape;
+use kvs_escapes::unescape;
+
 use crate::interface::kind::Kind;
 use crate::pages::head::field_times::{self, FieldTimes};
 use crate::pages::head::paged_length;

@@ -47,20 +47,19 @@ const fn insertions() -> [[u8; 16]; 256] {
 
 /// Appends bytes as the inside of a JSON string. Returns `false` if they are not UTF-8, or if the escapes add more than
 /// `max_added_bytes`; `json` may then have a part of the result.
-#[inline]
-pub(super) fn escape(text: &[u8], max_added_bytes: usize, json: &mut Vec<u8>) -> bool {
+pub fn escape(text: &[u8], max_added_bytes: usize, json: &mut Vec<u8>) -> bool {
     escape_at(Level::new(), text, max_added_bytes, json)
 }
 
 /// Appends the text of the inside of a JSON string. Returns `false` if the string is invalid; `text` may then have a
 /// part of the result.
-#[inline]
-pub(super) fn unescape(json: &[u8], text: &mut Vec<u8>) -> bool {
+pub fn unescape(json: &[u8], text: &mut Vec<u8>) -> bool {
     unescape_at(Level::new(), json, text)
 }
 
 /// The place of the quotation mark that ends a JSON string. `json` begins inside the string, but not within an escape.
-pub(super) fn string_end(json: &[u8]) -> Option<usize> {
+#[must_use]
+pub fn string_end(json: &[u8]) -> Option<usize> {
     dispatch!(Level::new(), simd => {
         let mut start = 0;
         while let Some(rest @ [_, ..]) = json.get(start..) {
@@ -316,8 +315,11 @@ fn padded<const BYTES: usize>(rest: &[u8]) -> [u8; BYTES] {
 }
 
 /// Checks the form for each CPU that this one includes against serde_json, with `bytes` as text and as JSON.
+///
+/// # Panics
+/// If a result differs.
 #[cfg(any(test, fuzzing))]
-pub(crate) fn compare_with_serde_json(bytes: &[u8]) {
+pub fn compare_with_serde_json(bytes: &[u8]) {
     let levels = [
         Some(Level::baseline()),
         #[cfg(target_arch = "x86_64")]
