@@ -3,6 +3,7 @@
 
 use super::index::{KeyHash, shards_of};
 use super::read::{Reader, part_with_hash};
+use super::usage::Usage;
 use crate::interface::database::{DATABASES, DatabaseStats, SampledKey};
 
 /// The largest sample of a database. The estimated share of expiring keys is then usually within 6 percentage points.
@@ -11,8 +12,8 @@ const SAMPLE_KEYS: usize = 256;
 const SAMPLE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// See [`Backend::database_stats`](crate::Backend::database_stats).
-pub(super) fn database_stats(reader: &Reader) -> Vec<DatabaseStats> {
-    let counts = (0..DATABASES).map(|database| (database, reader.index.entries_in(database.into())));
+pub(super) fn database_stats(reader: &Reader, usage: &Usage) -> Vec<DatabaseStats> {
+    let counts = (0..DATABASES).map(|database| (database, usage.keys_in(database.into())));
     let stats = |(database, keys): (u8, u64)| {
         let sample = if reader.log.segments.may_have_expiry() { sample_of(reader, database) } else { Vec::new() };
         DatabaseStats::from_sample(database, keys, &sample, reader.clock.now())

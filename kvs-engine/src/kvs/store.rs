@@ -628,7 +628,7 @@ impl Backend for KvStore {
     }
 
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
-        Some(sample::database_stats(&self.core().reader))
+        Some(sample::database_stats(&self.core().reader, &self.core().writer.usage))
     }
 
     fn count_hashes_with_times(&self, database: u8) -> Result<u64> {
