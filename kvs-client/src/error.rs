@@ -93,7 +93,7 @@ pub(crate) enum Error {
     /// The server no longer has all changes after the position of a watch.
     #[error(
         "{place} no longer has all changes after this position, because it was restarted, slots have moved, the \
-         position is too old, or a long string has changed before the server's first watch; watch again without --after, and then scan the keys"
+         position is too old or of another store, or a long string has changed while nobody watched it; watch again without --after, and then scan the keys"
     )]
     Compacted { place: String },
 

@@ -31,13 +31,13 @@ fn json_under_load(asked: &Server, line: &str, loaded: SocketAddr, lines: &[&str
 #[test]
 fn the_busiest_keys_are_listed_without_values() {
     let (server, _data_dir) = server();
-    let lines =
-        ["GET flags:checkout", "MGET flags:checkout cart:1", "ECHO secret", "secret", "EVAL return 1 job secret"];
+    let script = "EVAL redis.call('get',KEYS[1]) 2 job unread secret";
+    let lines = ["GET flags:checkout", "MGET flags:checkout cart:1", "ECHO secret", "secret", script];
     let text = print_under_load(&server, "busiest --seconds 1", server.addr, &lines);
     let after = |title: &str| text.lines().skip_while(|line| !line.ends_with(title)).nth(1).unwrap();
     assert!(after("KEY").ends_with(" 0  flags:checkout") && after("CLIENT").ends_with(" name=hammer"), "{text}");
     assert!(["cart:1", "job", "mget", "(unknown)"].iter().all(|name| text.contains(name)), "{text}");
-    assert!(!text.contains("secret"), "{text}");
+    assert!(!text.contains("secret") && !text.contains("unread"), "{text}");
 }
 
 #[test]

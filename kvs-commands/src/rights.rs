@@ -121,6 +121,15 @@ impl Rights {
         if self.permit_key(name) { Ok(()) } else { Err(forbidden_name("key", self.keys())) }
     }
 
+    /// Refuses a prefix that no permitted key can have, because an empty result would hide a wrong token.
+    pub(crate) fn check_some_key_with(&self, prefix: &[u8]) -> Result<(), WireError> {
+        let Some(keys) = self.keys() else { return Ok(()) };
+        // The name of held jobs has that of their queue after a brace.
+        let may_exist = matches!(prefix, [] | [b'{', ..])
+            || keys.iter().any(|entry| stands_for(entry, prefix) || entry.as_bytes().starts_with(prefix));
+        if may_exist { Ok(()) } else { Err(forbidden_name("key", Some(keys))) }
+    }
+
     /// The error for a channel or a pattern that is not permitted.
     pub(crate) fn forbidden_channel(&self) -> WireError {
         forbidden_name("channel", self.channels())

@@ -175,11 +175,14 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
     }
 }
 
-/// The words of a command as `MONITOR` shows them. Any argument of an invalid command may be a secret too. There must
-/// be at least one word.
+/// The words of a command as `MONITOR` shows them. Any argument of an invalid command may be a secret too, and so may
+/// a name that Redis does not have. There must be at least one word.
 pub(crate) fn without_secrets<'a>(words: &[&'a [u8]]) -> WordList<'a> {
     if find(words).is_ok_and(|row| !row.has_secrets) {
         return words.into();
+    }
+    if by_name(words[0]).is_none() && unsupported::find(words[0]).is_none() {
+        return [HIDDEN][..].into();
     }
 
     let subcommands = by_name(words[0]).map_or(&[][..], |row| row.subcommands);

@@ -13,7 +13,7 @@ use crate::registrations::{Registration, Registrations};
 use crate::value::{Result, Value};
 
 /// The channel on which a client of RESP2 receives invalidations.
-const CHANNEL: &[u8] = b"__redis__:invalidate";
+pub(crate) const CHANNEL: &[u8] = b"__redis__:invalidate";
 /// The memory that a prefix takes besides the two copies of its bytes.
 const PREFIX_BYTES: usize = 80;
 

@@ -25,7 +25,8 @@ pub(crate) fn check(verb: &Verb, sent_as: Option<CommandId>, rights: &Rights) ->
             check_commands(commands, rights).and_then(|()| check_key(key))
         }),
         // The server filters their results.
-        Verb::Scan { .. } | Verb::Watch(_) => Ok(()),
+        Verb::Scan { prefix, .. } => rights.check_some_key_with(prefix),
+        Verb::Watch(watch) => rights.check_some_key_with(&watch.prefix),
         // A token with `keys` lacks their scope.
         Verb::Clear { .. } | Verb::Backup | Verb::Log(_) | Verb::Forfeit | Verb::Compact(_) => Ok(()),
         Verb::Ping | Verb::Auth { .. } | Verb::Count | Verb::Info { .. } => Ok(()),

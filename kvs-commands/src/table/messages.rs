@@ -8,6 +8,7 @@ use crate::args::{ALL_KEYS, Args, NO_KEY, ONE_KEY};
 use crate::channels::Channels;
 use crate::channels::Topic::{self, Channel, Pattern, Shard};
 use crate::channels::change::Later;
+use crate::channels::tracker::CHANNEL as INVALIDATIONS;
 use crate::draft::Draft;
 use crate::encoding::to_outcome;
 use crate::host::Host;
@@ -121,10 +122,14 @@ fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Ok(Value::count(receivers))
 }
 
-/// A message on a channel of the keyspace would pass for a notification about any key.
+/// A message on a channel of the keyspace would pass for a notification about any key. All teams share the channel of
+/// invalidations.
 fn scope_of_publish(_: u8, words: &[&[u8]]) -> Scope {
-    let is_of_keyspace = words[1].starts_with(b"__keyspace@") || words[1].starts_with(b"__keyevent@");
-    if is_of_keyspace { Scope::STORE } else { Scope::NOTHING }
+    match words[1] {
+        name if name.starts_with(b"__keyspace@") || name.starts_with(b"__keyevent@") => Scope::STORE,
+        INVALIDATIONS => Scope::ALL_NAMES,
+        _ => Scope::NOTHING,
+    }
 }
 
 fn note(draft: &mut Draft, mut args: Args) -> Result<Value> {

@@ -28,7 +28,8 @@ pub(super) const ROWS: &[Row] = &[
         .control(Control::Monitor).pace(Pace::AsksMembers).needs(Permission::Fixed(Scope::STORE)),
     parent_row("config", &[
         group_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
-        member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats.").audited(),
+        member_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats.").audited()
+            .needs(Permission::Fixed(Scope::ALL_NAMES)),
         group_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
             .audited().secrets().pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
@@ -38,7 +39,7 @@ pub(super) const ROWS: &[Row] = &[
         member_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them.")
             .in_scripts_of_redis(),
         member_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log.").audited()
-            .in_scripts_of_redis(),
+            .in_scripts_of_redis().needs(Permission::Fixed(Scope::ALL_NAMES)),
     ], "Reads the slow log.").in_scripts_of_redis(),
 ];
 

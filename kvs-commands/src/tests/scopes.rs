@@ -19,7 +19,7 @@ fn expected(row: &Row) -> Scope {
     match row.name {
         "flushall" | "function|flush" | "script|flush" => Scope::ALL,
         "client|kill" | "function|delete" | "function|load" | "function|restore" | "monitor" => Scope::STORE,
-        "client|unblock" => Scope::ALL_NAMES,
+        "client|unblock" | "config|resetstat" | "slowlog|reset" => Scope::ALL_NAMES,
         "flushdb" => OWN.and(Scope::FLUSH),
         "cluster|countkeysinslot" | "cluster|getkeysinslot" => OWN,
         // A parent only lists its subcommands.

@@ -201,7 +201,7 @@ impl Credentials {
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| {
             let place = error.location().map(|place| format!(" at line {} column {}", place.line(), place.column()));
-            format!("not understood{}{}; {FORM}", place.unwrap_or_default(), yaml::advice(text))
+            format!("not understood{}{}{}; {FORM}", place.unwrap_or_default(), cause_of(&error), yaml::advice(text))
         })?;
         if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
             return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
@@ -291,6 +291,15 @@ impl Credentials {
     }
 }
 
+/// The kind of a mistake. The parser's own message may quote a secret.
+fn cause_of(error: &serde_yaml::Error) -> &'static str {
+    match error.to_string() {
+        message if message.contains("unknown field") => ": that field is unknown",
+        message if message.contains("expected a sequence") => ": that value must be a list, in [ and ]",
+        _ => "",
+    }
+}
+
 /// A name as one word that can't break a line of `CLIENT LIST`.
 fn shown(name: &str) -> Name {
     let safe = |letter: char| if letter.is_ascii_graphic() && !"=\"'\\".contains(letter) { letter } else { '_' };
@@ -327,9 +336,8 @@ fn entry_of(
 
 /// Refuses a field without a value, because a template whose value is missing must not grant everything.
 fn value_of<T>(field: &str, limit: Limit<T>) -> Result<Option<T>, String> {
-    limit
-        .map(|value| value.ok_or_else(|| format!("`{field}` is empty; give it a value, or remove the field")))
-        .transpose()
+    let advice = "give it a value, such as [] for an empty list. Without the field, there is no limit";
+    limit.map(|value| value.ok_or_else(|| format!("`{field}` is empty; {advice}"))).transpose()
 }
 
 fn scope_of(databases: Option<Vec<u8>>) -> Result<Scope, String> {
@@ -390,6 +398,8 @@ mod tests {
         for wrong in ["databases: []", "databases: [16]", "databases: 1", "database: [1]", "flush: never"] {
             assert!(scope(wrong).is_err_and(|error| error.contains("`databases`")), "{wrong}");
         }
+        assert!(scope("key: [a]").is_err_and(|error| error.contains("that field is unknown")));
+        assert!(scope("keys: a").is_err_and(|error| error.contains("must be a list")));
     }
 
     #[test]

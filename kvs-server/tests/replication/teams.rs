@@ -15,7 +15,7 @@ const SHOP: &str = "token-of-the-web-shop";
 const MAIL: &str = "token-of-the-mail-service";
 const ANALYST: &str = "token-of-the-data-analyst";
 
-const SHOP_RULES: &str = r#"keys: ["shop:*"], channels: ["shop:*", "__key*"]"#;
+const SHOP_RULES: &str = r#"keys: ["shop:*"], channels: ["shop:*", "__*"]"#;
 /// A script that runs its arguments as a command, so it declares no key.
 const CALL: &str = "EVAL return(redis.call(unpack(ARGV))) 0";
 
@@ -180,6 +180,9 @@ fn assert_nothing_concerns_all_clients(store: &Store) {
         "CLIENT KILL TYPE normal",
         "CLIENT UNBLOCK 1",
         "PUBLISH __keyevent@0__:del mail:secret",
+        "PUBLISH __redis__:invalidate mail:secret",
+        "SLOWLOG RESET",
+        "CONFIG RESETSTAT",
     ] {
         assert_refused(&mut shop, line);
     }
@@ -191,6 +194,8 @@ fn assert_json_keeps_the_rules(store: &Store) {
         (SHOP, json!({"set": {"key": "mail:secret", "value": "forged", "ttlMs": 5}})),
         (SHOP, json!({"batch": [{"rm": {"key": "shop:cart"}}, {"rm": {"key": "mail:secret"}}]})),
         (SHOP, json!({"clear": {"prefix": "mail:"}})),
+        (SHOP, json!({"scan": {"prefix": "mail:"}})),
+        (SHOP, json!({"watch": {"prefix": "mail:"}})),
         (SHOP, json!({"backup": {}})),
         (SHOP, json!({"log": {"seal": "west"}})),
         (MAIL, json!({"rm": {"key": "mail:secret"}})),

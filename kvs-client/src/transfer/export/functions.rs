@@ -56,5 +56,7 @@ impl Libraries {
 }
 
 fn unlisted() -> Finding {
-    (Loss::Unchecked, "the store did not say whether it has functions; `kvs-client backup` has them".to_owned())
+    let text = "the store refused FUNCTION LIST, so it may have functions that were not exported; use a token that may \
+                list them, or export only keys, with --prefix";
+    (Loss::Unchecked, text.to_owned())
 }

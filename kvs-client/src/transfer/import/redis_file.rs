@@ -29,7 +29,11 @@ impl RedisFile {
         let (name, unreadable) = (path.to_string_lossy(), |error| cannot_read(path, &error));
         if path.is_dir() {
             let manifest = manifest_in(path)?.map_or_else(|| manifest_in(&path.join(AOF_DIRECTORY)), |it| Ok(Some(it)));
-            let missing = || Error::Data(format!("{name} is a directory without the manifest of an AOF"));
+            let missing = || {
+                Error::Data(format!(
+                    "{name} is a directory without the manifest of an AOF; for a backup, use `kvs-client restore`"
+                ))
+            };
             return Self::of_manifest(&manifest?.ok_or_else(missing)?).map(Some);
         }
         let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else { return Ok(None) };

@@ -63,7 +63,8 @@ fn each_kind_of_request_is_shown_in_order_without_secrets() {
     let hidden = [
         ("HELLO 2 AUTH default token-of-the-administrator", "HELLO (redacted)"),
         ("CONFIG SET requirepass secret", "CONFIG SET (redacted)"),
-        ("AUHT secret", "AUHT (redacted)"),
+        ("AUHT secret", "(redacted)"),
+        (ADMIN, "(redacted)"),
         ("ACL SETUSER ann >secret", "ACL (redacted)"),
         (&long, &cut),
     ];

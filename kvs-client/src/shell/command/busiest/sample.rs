@@ -37,11 +37,12 @@ impl Sample {
 
         let (command, keys) = catalogue.describe(&words);
         self.seen += 1;
+        // The commands of a script have lines of their own, which count its keys.
+        if !command.starts_with("eval") && !command.starts_with("fcall") {
+            keys.into_iter().for_each(|key| count(&mut self.keys, (database, key.to_vec())));
+        }
         count(&mut self.commands, command);
         count(&mut self.clients, sender.to_owned());
-        for key in keys {
-            count(&mut self.keys, (database, key.to_vec()));
-        }
     }
 
     fn add_notice(&mut self, words: &[Vec<u8>]) {
