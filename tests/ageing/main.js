@@ -21,8 +21,8 @@ const MAX_IDLE_CPU_MS = 500;
 const MARGINS = {
   // The allocator's free blocks, and bounded tables that fill too slowly for any test.
   "memory MiB": () => 4,
-  // Less than the sessions of one week.
-  "hot keys KiB": () => 256,
+  // The sessions of one week, which may have expired only a moment ago.
+  "hot keys KiB": () => 1024,
   // Segments come and go, each with a descriptor and a mapping.
   files: () => 3,
   descriptors: () => 3,
