@@ -345,8 +345,8 @@ fn stalled_readers_delay_large_values_but_not_small_ones() {
 
 fn small_values_pass_stalled_readers(pool: &str) {
     const IN_FLIGHT_BYTES: usize = 8 * 1024 * 1024;
-    // Encoded in JSON, the requested value takes 1 MiB of memory for each client.
-    const STALLED_READERS: usize = 8;
+    // Encoded in JSON, the requested value takes at least 768 KiB of memory for each client.
+    const STALLED_READERS: usize = 11;
     const LONG_BYTES: usize = 128 * 1024;
     const SHORT_BYTES: usize = 16_000;
     const PIPELINE: usize = 40;
