@@ -1,7 +1,7 @@
 # The images of Aryavarth KVS. They contain only static programs, without a shell.
 #
-#   docker build --tag localhost/aryavarth/kvs-server:0.9.0 .
-#   docker build --tag localhost/aryavarth/kvs-operator:0.9.0 --target kvs-operator .
+#   docker build --tag localhost/aryavarth/kvs-server:0.10.0 .
+#   docker build --tag localhost/aryavarth/kvs-operator:0.10.0 --target kvs-operator .
 #
 # scripts/images uses this file too, and replaces the first stage by programs that it has built on the host.
 ARG RUST_IMAGE=rust:1.95-bookworm

@@ -2,7 +2,7 @@
 # `docker compose up` builds the image if it is missing.
 services:
   kvs:
-    image: localhost/aryavarth/kvs-server:0.9.0
+    image: localhost/aryavarth/kvs-server:0.10.0
     build: .
     environment:
       # Only this machine and the containers of this file can connect. Set a token before you publish the port elsewhere.

@@ -5,7 +5,7 @@
 #   chmod 644 deploy/members.secret && chmod 700 deploy    # the containers run as another user
 #   docker compose --file deploy/compose-three-members.yaml up --detach
 x-member: &member
-  image: localhost/aryavarth/kvs-server:0.9.0
+  image: localhost/aryavarth/kvs-server:0.10.0
   environment:
     # Only this machine and the containers of this file can connect. Set a token before you publish a port elsewhere.
     KVS_ALLOW_UNAUTHENTICATED: "true"

@@ -22,7 +22,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
   minAvailable: 1
@@ -44,7 +44,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 # The operator's pod enables the token in its own spec.
 automountServiceAccountToken: false
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -77,7 +77,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -94,7 +94,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 rules:
   # Created and patched for the further shards of a store, never deleted.
@@ -176,7 +176,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -196,7 +196,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 rules:
   - apiGroups: [coordination.k8s.io]
@@ -215,7 +215,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -234,7 +234,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
   # Only the holder of the Lease reconciles, so an old and a new pod may run at the same time.
@@ -254,7 +254,7 @@ spec:
         app.kubernetes.io/instance: kvs-operator
         app.kubernetes.io/name: kvs-operator
         app.kubernetes.io/part-of: aryavarth-kvs
-        app.kubernetes.io/version: 0.9.0
+        app.kubernetes.io/version: 0.10.0
         # The NetworkPolicies of the stores admit this label to their admin ports.
         kvs.aryavarth.io/operator: "true"
     spec:
@@ -271,12 +271,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: kvs-operator
-          image: "localhost/aryavarth/kvs-operator:0.9.0"
+          image: "localhost/aryavarth/kvs-operator:0.10.0"
           imagePullPolicy: IfNotPresent
           command: [/kvs-operator, run]
           env:
             - name: KVS_SERVER_IMAGE
-              value: "localhost/aryavarth/kvs-server:0.9.0"
+              value: "localhost/aryavarth/kvs-server:0.10.0"
             - name: KVS_WATCH_NAMESPACE
               value: ""
             - name: KVS_CONCURRENCY

@@ -2,8 +2,8 @@ apiVersion: v2
 name: kvs-operator
 description: The operator of Aryavarth KVS, a persistent key-value store that runs as a Kubernetes-native service
 type: application
-version: 0.9.0
-appVersion: "0.9.0"
+version: 0.10.0
+appVersion: "0.10.0"
 # The CRD of KvsStore uses selectable fields, which Kubernetes enables by default since 1.31.
 kubeVersion: ">=1.31.0-0"
 keywords: [key-value, database, operator, log-structured, rust]
@@ -18,9 +18,9 @@ annotations:
   artifacthub.io/prerelease: "true"
   artifacthub.io/images: |
     - name: kvs-operator
-      image: localhost/aryavarth/kvs-operator:0.9.0
+      image: localhost/aryavarth/kvs-operator:0.10.0
     - name: kvs-server
-      image: localhost/aryavarth/kvs-server:0.9.0
+      image: localhost/aryavarth/kvs-server:0.10.0
   artifacthub.io/crds: |
     - kind: KvsStore
       version: v1alpha1

@@ -2,8 +2,8 @@ apiVersion: v2
 name: kvs-store
 description: A KvsStore of Aryavarth KVS, which the operator of the chart kvs-operator manages
 type: application
-version: 0.9.0
-appVersion: "0.9.0"
+version: 0.10.0
+appVersion: "0.10.0"
 kubeVersion: ">=1.31.0-0"
 keywords: [key-value, database, store]
 maintainers:
@@ -15,4 +15,4 @@ annotations:
   artifacthub.io/prerelease: "true"
   artifacthub.io/images: |
     - name: kvs-server
-      image: localhost/aryavarth/kvs-server:0.9.0
+      image: localhost/aryavarth/kvs-server:0.10.0
