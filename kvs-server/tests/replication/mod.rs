@@ -41,4 +41,5 @@ mod stores;
 mod teams;
 mod transcripts;
 mod transfers;
+mod upgrade_steps;
 mod upgrades;
