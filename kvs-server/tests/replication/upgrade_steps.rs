@@ -51,7 +51,7 @@ fn each_refused_setting_is_named_until_its_step_is_taken_during_an_upgrade() {
         client.run(line)
     };
 
-    write_token(", databases: null");
+    write_token("");
     members.program = previous_program();
     members.start_all();
     assert_eq!(ask(&members, "SET session ann"), ok());
@@ -60,9 +60,15 @@ fn each_refused_setting_is_named_until_its_step_is_taken_during_an_upgrade() {
     members.program = server_program();
     assert_start_is_refused(&members, &["redeliver", "none"]);
     members.arguments = vec!["--auth-tokens=tokens", "--redeliver=none"];
-    assert_start_is_refused(&members, &["databases"]);
-    write_token("");
+    write_token(", keys: [session]");
+    members.start_all();
+    assert_eq!(ask(&members, "GET session"), bulk("ann"));
+    members.take(0).stop();
 
+    // Before a rollback, the token must lose its new field.
+    members.program = previous_program();
+    assert_start_is_refused(&members, &["auth-tokens"]);
+    write_token("");
     members.start_all();
     assert_eq!(ask(&members, "GET session"), bulk("ann"));
 }
