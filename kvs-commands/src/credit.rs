@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
+use foldhash::fast::RandomState;
 use kvs_engine::ReserveShare;
 
 use crate::value::Value;
@@ -95,7 +96,7 @@ struct Account {
 
 /// The credit of each connection. A leader keeps the accounts of the clients of all members.
 #[derive(Default)]
-pub(crate) struct Accounts(Mutex<HashMap<u64, Account>>);
+pub(crate) struct Accounts(Mutex<HashMap<u64, Account, RandomState>>);
 
 impl Accounts {
     /// Charges a request that has run, and marks its draft. This happens with any amount of free space, so that a busy
