@@ -41,11 +41,11 @@ use crate::traffic::ScriptCalls;
 use crate::turns::Try;
 use crate::value::{Failure, Result, Value};
 use crate::watch::WatchedKey;
-use step::Step;
+use step::{Step, Steps};
 
 /// Commands that run as one atomic step.
 pub struct Batch {
-    steps: Vec<Step>,
+    steps: Steps,
     /// For a transaction: the watched keys, each with its version. `None` for a single command.
     watched: Option<Vec<(Vec<u8>, u64)>>,
     version: Version,
@@ -81,7 +81,7 @@ impl Batch {
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
         // A leader of 0.9.0 returns stamps only if the request has this field.
         let stamps = command.asks_for_versions().then(Vec::new);
-        Self { stamps, ..Self::new(vec![Step::Command(command)], None, version, scripts) }
+        Self { stamps, ..Self::new(Steps::from_buf([Step::Command(command)]), None, version, scripts) }
     }
 
     /// A batch by which a leader of 0.9.0 removes some keys of a database for a flush, so without the notification `del`.
@@ -104,7 +104,7 @@ impl Batch {
         unwrap(outcome).map(drop)
     }
 
-    fn new(steps: Vec<Step>, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
+    fn new(steps: Steps, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
         let (attached, received) = Default::default();
         Self {
             steps,
@@ -156,7 +156,7 @@ impl Batch {
     /// A batch without commands, which locks all keys. It therefore runs after every write that has begun.
     #[must_use]
     pub fn fence(scripts: Arc<Scripts>) -> Self {
-        Self::new(Vec::new(), None, Version::Two, scripts)
+        Self::new(Steps::new(), None, Version::Two, scripts)
     }
 
     /// Limits the keys of the batch, and the commands that its scripts call.
@@ -190,7 +190,7 @@ impl Batch {
         let (steps, watched, version, rights) = wire::decode(json)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self { rights, ..Self::new(steps.unwrap_or_default(), watched, version, scripts) })
+        Ok(Self { rights, ..Self::new(steps.unwrap_or_default().into(), watched, version, scripts) })
     }
 
     /// The stored keys whose values the reply may contain.

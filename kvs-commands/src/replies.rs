@@ -72,6 +72,13 @@ impl Format {
         if self.is_plain { Ok(outcome) } else { unwrap(outcome).map(|reply| Outcome::Value(Some(reply))) }
     }
 
+    /// Whether a result is no error, and so is the same when it is [opened](Self::open).
+    #[inline]
+    #[must_use]
+    pub const fn is_success(result: &kvs_engine::Result<Outcome>) -> bool {
+        matches!(result, Ok(Outcome::Value(Some(_)) | Outcome::Number(_) | Outcome::Done))
+    }
+
     /// How many values the [opened](Self::open) reply to a read lacks.
     #[must_use]
     pub fn misses(self, outcome: &Outcome) -> u64 {

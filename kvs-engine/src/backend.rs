@@ -39,8 +39,7 @@ pub trait Backend: KvsEngine {
 
     /// Enqueues the leading `sets` that it can store without copying them. The caller enqueues the rest as operations. If the engine
     /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
-    /// On a member, sets can still fail. The result of several is then [`Outcome::All`](crate::Outcome::All), with the
-    /// result of each set.
+    /// On a member, each set can still fail; see [`results_of_run`](crate::results_of_run).
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion);
 
     /// Like [`enqueue`](Self::enqueue), for a request that may wait for others, to share their round. With
@@ -155,6 +154,17 @@ pub trait Backend: KvsEngine {
 
     // Hints.
 
+    /// Whether [`queue`](Self::queue) returns before the request has run.
+    fn has_queue(&self) -> bool {
+        false
+    }
+
+    /// Like [`queue`](Self::queue) for each of several consecutive writes of one lane, whose replies are short. They
+    /// share `completion`; see [`results_of_run`](crate::results_of_run).
+    fn queue_run(&self, works: Vec<Work>, completion: Completion) -> bool {
+        queue_each(self, works, completion)
+    }
+
     /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data of
     /// all keys at once, instead of waiting for a cache miss on each key.
     fn prefetch(&self, _keys: &[&[u8]]) {}
@@ -172,11 +182,26 @@ pub trait Backend: KvsEngine {
         None
     }
 
+    /// Whether [`rehearse`](Self::rehearse) may call a request now. An engine rehearses only samples while it finds no cold page.
+    fn may_rehearse(&self) -> bool {
+        true
+    }
+
     /// Passes the entries of all pages of [`scan_kinds`](Self::scan_kinds) in all databases to `visit`. An engine may
     /// choose the order that is cheapest for it.
     fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {
         scan.visit_pages(|scan| self.scan_kinds(None, scan), visit)
     }
+}
+
+/// Queues the requests of a run one by one. Returns whether the caller must call [`Backend::run_queued`].
+pub(crate) fn queue_each(store: &(impl Backend + ?Sized), works: Vec<Work>, completion: Completion) -> bool {
+    let completions = completion.divide(works.len());
+    let mut needs_round = false;
+    for (work, completion) in works.into_iter().zip(completions) {
+        needs_round |= store.queue(work, completion, false);
+    }
+    needs_round
 }
 
 /// Brings some records from the disk into memory. It takes no lock.

@@ -8,6 +8,7 @@ pub mod lanes;
 pub mod limits;
 pub(crate) mod operation;
 pub(crate) mod reserve_share;
+pub(crate) mod run;
 pub(crate) mod scan;
 pub(crate) mod stats;
 pub mod text;

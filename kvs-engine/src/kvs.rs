@@ -62,6 +62,7 @@ mod summaries;
 mod update;
 mod usage;
 pub mod verify;
+mod waiting;
 mod walk;
 
 pub use apply::{Presence, TimedChanges};

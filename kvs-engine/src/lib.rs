@@ -98,6 +98,7 @@ pub use interface::limits;
 pub use interface::limits::Limits;
 pub use interface::operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use interface::reserve_share::ReserveShare;
+pub use interface::run::results_of_run;
 pub use interface::scan::{Cursor, Entry, Page, Scan};
 pub use interface::stats::{NoObserver, Observer, Stats};
 pub use interface::text;

@@ -41,7 +41,6 @@ use crate::ownership::{ShardSettings, Wanted};
 use crate::panics::fail_on_panic;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
-use crate::requests::set_run::SetRun;
 use crate::requests::work::ReadProgram;
 use crate::run::run;
 use crate::storage::state::Position;
@@ -380,11 +379,7 @@ impl Backend for ReplicatedStore {
             return;
         }
 
-        let shared = completion_for(sets.len());
-        if let [set] = sets {
-            return self.enqueue_set(set, shared);
-        }
-        for (set, completion) in sets.iter().zip(SetRun::completions(shared, sets.len())) {
+        for (set, completion) in sets.iter().zip(completion_for(sets.len()).divide(sets.len())) {
             self.enqueue_set(set, completion);
         }
     }
@@ -393,6 +388,10 @@ impl Backend for ReplicatedStore {
     fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
         self.enqueue(work, completion);
         false
+    }
+
+    fn has_queue(&self) -> bool {
+        true
     }
 
     fn run_queued(&self) -> bool {
@@ -554,6 +553,10 @@ impl Backend for ReplicatedStore {
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.shared.frontend.leadership.leader_term()?;
         self.shared.frontend.store.get().disk_read_for(keys)
+    }
+
+    fn may_rehearse(&self) -> bool {
+        self.shared.frontend.store.get().may_rehearse()
     }
 
     fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {

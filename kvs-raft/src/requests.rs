@@ -8,6 +8,5 @@ pub(crate) mod open_reads;
 pub(crate) mod outbox;
 pub(crate) mod pending;
 pub(crate) mod queue;
-pub(crate) mod set_run;
 mod turns;
 pub(crate) mod work;

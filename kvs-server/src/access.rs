@@ -166,6 +166,12 @@ impl Session {
         self.check(request, None).is_ok()
     }
 
+    /// Like [`authorize`](Self::authorize), but neither explains nor counts a refusal.
+    #[inline]
+    pub(crate) fn rights_for(&self, request: &Request, sent_as: Option<CommandId>) -> Option<Rights> {
+        self.check(request, sent_as).ok()
+    }
+
     /// Whether a request that needs this role and this scope may take a shortcut, which checks no rules.
     #[inline]
     pub(crate) fn permits_shortcut(&self, role: Option<Role>, scope: impl FnOnce() -> Scope) -> bool {

@@ -2,7 +2,7 @@
 //! batch of commands. The handler answers the others itself. All client requests pass through this module.
 //!
 //! Invariants:
-//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], in `maintenance`, or
+//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], `runs`, `maintenance`, or
 //!   in `connection::fast_path` and its `read_run`;
 //! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
 //!   so that they do not block the threads that serve clients.
@@ -25,6 +25,7 @@ mod monitors;
 mod own_batch;
 mod redis_info;
 mod reporter;
+mod runs;
 pub(crate) mod server_info;
 mod watch_versions;
 pub(crate) mod write_coalescer;
@@ -37,7 +38,7 @@ use std::time::Instant;
 
 use kvs_commands::json::operation_of;
 use kvs_commands::{
-    Batch, Channels, Clients, CommandId, ReadCommand, Registration, Request, Rights, Scripts, Value, to_outcome,
+    Batch, Channels, Client, Clients, CommandId, ReadCommand, Registration, Request, Rights, Scripts, Value, to_outcome,
 };
 use kvs_engine::database::stored_key;
 use kvs_engine::{Attempt, AttemptCause, Backend, Completion, PlainSet, Program as _, Work};
@@ -507,8 +508,7 @@ impl Handler {
                 return Next::Reply(result.map_or_else(Reply::Failed, encode));
             }
         };
-        let mut batch = batch.with_channels(&waiting.channels).within(rights);
-        batch.set_client(client.id);
+        let mut batch = self.program_of(batch, rights, client);
         if let Some(attempt) = attempt {
             batch.set_attempt(attempt);
         }
@@ -519,8 +519,16 @@ impl Handler {
             Some(watch) => watch_versions::completion(responses, number, watch, &self.waiting.clients.registrations),
             None => responses.completion(number),
         };
-        let (work, completion) = (Work::Program(Box::new(batch)), completion.expecting(expected_bytes));
+        let (work, completion) = (Work::Program(batch), completion.expecting(expected_bytes));
         Next::Submit(Submission { work, completion, has_open_reply })
+    }
+
+    /// Makes a batch the program of a client.
+    #[inline]
+    fn program_of(&self, batch: Batch, rights: Rights, client: &Client) -> Box<Batch> {
+        let mut batch = Box::new(batch.with_channels(&self.waiting.channels).within(rights));
+        batch.set_client(client.id);
+        batch
     }
 
     pub(crate) fn scripts(&self) -> Arc<Scripts> {

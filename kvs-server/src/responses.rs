@@ -158,8 +158,9 @@ impl ResponseQueue {
         let (request, Progress::Done(reply, times)) = state.requests.pop_front_if(|(_, first)| first.is_done())? else {
             return None;
         };
-        state.reply_bytes -= reply.value_bytes();
-        state.set_value_bytes(|bytes| bytes - reply.value_bytes());
+        let reply_bytes = reply.value_bytes();
+        state.reply_bytes -= reply_bytes;
+        state.set_value_bytes(|bytes| bytes - reply_bytes);
         Some((request, reply, times))
     }
 
@@ -270,10 +271,10 @@ impl ResponseQueue {
         // and the client may be unable to read the value again.
         let all_bytes = state.value_bytes - reserved_bytes + bytes;
         let is_kept = bytes <= reserved_bytes.max(STATUS_BYTES) || is_write || is_resp;
+        let mut kept_bytes = bytes;
         if !is_kept && !state.memory.try_set(all_bytes, bytes) {
-            reply = Reply::Refused(too_many_bytes());
+            (reply, kept_bytes) = (Reply::Refused(too_many_bytes()), 0);
         }
-        let kept_bytes = reply.value_bytes();
         state.reply_bytes = state.reply_bytes + kept_bytes - charged_bytes;
         state.set_value_bytes(|_| all_bytes - bytes + kept_bytes);
         if has_open_reply {

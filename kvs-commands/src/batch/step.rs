@@ -1,6 +1,11 @@
 //! Defines `Step`, one command of a batch.
 
+use smallvec::SmallVec;
+
 use crate::command::Command;
+
+/// The commands of a batch. Most batches have one.
+pub(super) type Steps = SmallVec<[Step; 1]>;
 
 /// One command of a batch.
 pub(super) enum Step {

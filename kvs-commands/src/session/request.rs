@@ -14,7 +14,7 @@ use crate::label::Label;
 use crate::lua::Scripts;
 use crate::replies::Format;
 use crate::rights::Rights;
-use crate::row::{Control, Flag, Pace};
+use crate::row::{Control, Flag, Pace, Run};
 use crate::scope::Scope;
 use crate::statistics::CommandId;
 use crate::table;
@@ -239,6 +239,23 @@ impl Request {
     #[must_use]
     pub fn has_open_reply(&self) -> bool {
         self.commands().iter().any(Command::has_open_reply)
+    }
+
+    /// Whether a write may share its completion with its neighbors: it names its keys, returns no value, and neither
+    /// waits nor takes a job.
+    #[inline]
+    #[must_use]
+    pub fn may_join_run(&self) -> bool {
+        match self {
+            Self::Verb(verb, _) => matches!(verb, Verb::Set { .. } | Verb::Update(_)),
+            Self::Command(command) => {
+                let row = command.row;
+                let is_ordinary = matches!(row.run, Run::Draft(_)) && row.pace == Pace::Fast && !row.is_audited;
+                let may_wait_or_hold = row.awaited.is_some() || command.hold.is_some();
+                is_ordinary && !row.keys.are_computed && !may_wait_or_hold && !command.accounted_as().returns_values
+            }
+            Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
+        }
     }
 
     /// Whether the request is short, and has commands that [`rehearse`](Self::rehearse) would run.

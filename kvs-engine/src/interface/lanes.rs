@@ -21,9 +21,12 @@ pub struct Lane {
     sends_scripts: AtomicBool,
 }
 
-/// Counts as a request of its lane, until it is dropped.
+/// Counts as requests of its lane, until it is dropped.
 #[derive(Debug)]
-pub struct Barrier(Arc<AtomicUsize>);
+pub struct Barrier {
+    of_lane: Arc<AtomicUsize>,
+    requests: usize,
+}
 
 impl Default for Lane {
     fn default() -> Self {
@@ -65,8 +68,13 @@ impl Lane {
     /// Counts another request.
     #[must_use]
     pub fn barrier(&self) -> Barrier {
-        self.barriers.fetch_add(1, Ordering::Relaxed);
-        Barrier(Arc::clone(&self.barriers))
+        self.barrier_of(1)
+    }
+
+    /// Counts further requests.
+    pub(crate) fn barrier_of(&self, requests: usize) -> Barrier {
+        self.barriers.fetch_add(requests, Ordering::Relaxed);
+        Barrier { of_lane: Arc::clone(&self.barriers), requests }
     }
 
     /// The number of barriers. The caller sees the effects of the requests whose barriers are gone.
@@ -79,7 +87,7 @@ impl Lane {
 
 impl Drop for Barrier {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Release);
+        self.of_lane.fetch_sub(self.requests, Ordering::Release);
     }
 }
 

@@ -83,6 +83,11 @@ impl ColdRecords {
         is_cold
     }
 
+    /// Implements [`Backend::may_rehearse`](crate::Backend::may_rehearse).
+    pub(super) fn may_rehearse(&self) -> bool {
+        self.rehearsals.allows_check()
+    }
+
     /// Implements [`Backend::rehearse`](crate::Backend::rehearse).
     pub(super) fn rehearse(
         &self,

@@ -6,18 +6,21 @@
 //! * a lane whose write was slow, or waits for memory, does not keep the writes of other lanes back;
 //! * a write is a barrier of its lane until it has run, so that a connection can keep its other requests back.
 
+use std::collections::VecDeque;
 use std::time::Instant;
 
-use super::update::{MAX_ROUND_REQUESTS, MAX_ROUND_TIME, Waiting};
-use crate::execution::round::Work;
-use crate::interface::completion::Completion;
-use crate::interface::lanes::{Barrier, Choice, Lane, Lanes};
+use super::update::MAX_ROUND_TIME;
+use super::waiting::{Run, Waiting};
+use crate::interface::lanes::{Barrier, Choice, Lane, Lanes, Place};
 use crate::system::sync::{Lock as _, Mutex};
+
+/// A round takes no further run when it has this many requests, because it locks the keys of all.
+const MAX_ROUND_REQUESTS: usize = 256;
 
 #[derive(Default)]
 pub(super) struct RoundQueue {
     /// Last in the lock order.
-    writes: Mutex<Lanes<((Work, Completion), Origin)>>,
+    writes: Mutex<Lanes<(Run, Origin)>>,
     /// Held while a round runs, and taken before the locks of keys.
     running: Mutex<()>,
 }
@@ -29,34 +32,61 @@ struct Origin {
 
 impl RoundQueue {
     /// See [`Backend::queue`](crate::Backend::queue).
-    pub(super) fn join(&self, work: Work, completion: Completion, has_open_reply: bool) {
-        let lane = completion.lane().map(Lane::id).unwrap_or_default();
-        let origin = Origin { _barrier: completion.lane().map(Lane::barrier), has_open_reply };
-        self.writes.locked().push(lane, ((work, completion), origin));
+    pub(super) fn join(&self, run: Run, has_open_reply: bool) {
+        let lane = run.completion.lane();
+        let lane_id = lane.map(Lane::id).unwrap_or_default();
+        let origin = Origin { _barrier: lane.map(|lane| lane.barrier_of(run.works.len())), has_open_reply };
+        self.writes.locked().push(lane_id, (run, origin));
     }
 
-    /// Waits for a running round, and offers the next writes to `run`, which removes those that it runs. Returns whether
-    /// it has left writes in the queue.
-    pub(super) fn run_next(&self, run: impl FnOnce(&mut Waiting)) -> bool {
-        let (_running, mut writes) = (self.running.locked(), self.writes.locked());
-        let taken = writes.take(MAX_ROUND_REQUESTS, |((_, completion), origin)| {
-            if origin.has_open_reply && !completion.has_memory() { Choice::Hold } else { Choice::Take }
-        });
+    /// Waits for a running round, and offers the next writes to `round`, which removes those that it runs. Returns
+    /// whether it has left writes in the queue.
+    pub(super) fn run_next(&self, round: impl FnOnce(&mut Waiting)) -> bool {
+        let _running = self.running.locked();
+        let mut writes = self.writes.locked();
+        let (mut waiting, mut origins) = take_for_round(&mut writes);
         let has_taken_all = writes.is_empty();
         drop(writes);
-        let (mut requests, mut origins): (Waiting, Vec<_>) =
-            taken.into_iter().map(|(place, (request, origin))| (request, (place, origin))).unzip();
+
         let began = Instant::now();
-        run(&mut requests);
-        let last = origins.drain(..origins.len() - requests.len()).next_back();
-        if has_taken_all && requests.is_empty() {
+        round(&mut waiting);
+
+        let finished = origins.len() - waiting.runs.len();
+        let begun = finished + usize::from(waiting.is_first_cut && !waiting.runs.is_empty());
+        let last_lane = origins[..begun].last().map(|(place, _)| place.lane());
+        drop(origins.drain(..finished));
+        if has_taken_all && waiting.runs.is_empty() {
             return false;
         }
+
         let mut writes = self.writes.locked();
-        writes.put_back(requests.into_iter().zip(origins).map(|(request, (place, origin))| (place, (request, origin))));
-        last.filter(|_| began.elapsed() >= MAX_ROUND_TIME).inspect(|(place, _)| writes.put_last(place.lane()));
+        writes.put_back(waiting.runs.into_iter().zip(origins).map(|(run, (place, origin))| (place, (run, origin))));
+        if let Some(lane) = last_lane
+            && began.elapsed() >= MAX_ROUND_TIME
+        {
+            writes.put_last(lane);
+        }
         true
     }
+}
+
+/// Takes the first runs that need not wait for memory, and where each has come from.
+fn take_for_round(writes: &mut Lanes<(Run, Origin)>) -> (Waiting, Vec<(Place, Origin)>) {
+    let mut requests = 0;
+    let taken = writes.take(MAX_ROUND_REQUESTS, |(run, origin)| {
+        if requests >= MAX_ROUND_REQUESTS {
+            return Choice::Stop;
+        }
+        if origin.has_open_reply && !run.completion.has_memory() {
+            return Choice::Hold;
+        }
+        requests += run.works.len();
+        Choice::Take
+    });
+
+    let (runs, origins): (VecDeque<_>, _) =
+        taken.into_iter().map(|(place, (run, origin))| (run, (place, origin))).unzip();
+    (Waiting::new(runs), origins)
 }
 
 #[cfg(test)]
@@ -66,7 +96,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::{Complete, Operation, Outcome};
+    use crate::{Complete, Completion, Operation, Outcome, Work};
 
     /// A queue whose rounds have one write.
     #[derive(Default)]
@@ -99,6 +129,16 @@ mod tests {
         }
     }
 
+    fn write() -> Work {
+        Work::Operation(Operation::Take { key: b"key".into() })
+    }
+
+    fn run_one(waiting: &mut Waiting) {
+        if !waiting.runs.is_empty() {
+            drop(waiting.pop_one());
+        }
+    }
+
     impl Fixture {
         /// Adds the writes of a new connection: their numbers, and whether their replies may be long.
         fn join(&self, delay: Duration, writes: &[(u64, bool)]) {
@@ -106,13 +146,13 @@ mod tests {
             let connection = Arc::new(Connection { lane: Lane::default(), delay, order, lacks_memory });
             for &(number, has_open_reply) in writes {
                 let completion = Completion::new(Arc::clone(&connection) as _, number);
-                self.queue.join(Work::Operation(Operation::Take { key: b"key".into() }), completion, has_open_reply);
+                self.queue.join(Run::of_one(write(), completion), has_open_reply);
             }
         }
 
         /// Returns the writes that have run, and whether some are left.
         fn run(&self, rounds: usize) -> (Vec<u64>, bool) {
-            let has_left = (0..rounds).fold(false, |_, _| self.queue.run_next(|waiting| drop(waiting.pop_front())));
+            let has_left = (0..rounds).fold(false, |_, _| self.queue.run_next(run_one));
             (std::mem::take(&mut self.order.locked()), has_left)
         }
     }
@@ -124,6 +164,26 @@ mod tests {
         assert_eq!(fixture.run(1), (vec![1], true));
         fixture.join(Duration::ZERO, &[(10, false)]);
         assert_eq!(fixture.run(3), (vec![10, 2, 3], false));
+    }
+
+    #[test]
+    fn the_rest_of_a_slow_run_goes_last_and_stays_a_barrier() {
+        let fixture = Fixture::default();
+        let order = Arc::clone(&fixture.order);
+        let slow =
+            Arc::new(Connection { lane: Lane::default(), delay: Duration::ZERO, order, lacks_memory: Arc::default() });
+        let completion = Completion::new(Arc::clone(&slow) as _, 1);
+        fixture.queue.join(Run { works: [write(), write(), write()].into_iter().collect(), completion }, false);
+        fixture.join(Duration::ZERO, &[(10, false)]);
+
+        assert!(fixture.queue.run_next(|waiting| {
+            std::thread::sleep(MAX_ROUND_TIME);
+            run_one(waiting);
+        }));
+        assert_eq!(fixture.run(2), (vec![10], true));
+        assert_eq!(slow.lane.barriers(), 3);
+        assert_eq!(fixture.run(1), (vec![1], false));
+        assert_eq!(slow.lane.barriers(), 0);
     }
 
     #[test]

@@ -20,9 +20,10 @@ use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::paged::{find_joined, join_events};
 use super::response::wait_until_visible;
 use super::verify::{Report, collections, online};
+use super::waiting::Run;
 use super::walk::walk;
 use super::{direct_read, open, prefetch, sample, scan, sets, show};
-use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet};
+use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet, queue_each};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::{Content, Draft, Effects, Held, KeyPage, Writing};
@@ -564,18 +565,30 @@ impl Backend for KvStore {
 
     fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool {
         match self.core().check_work(&work) {
-            Ok(()) => self.core().queue.join(work, completion, has_open_reply),
+            Ok(()) => self.core().queue.join(Run::of_one(work, completion), has_open_reply),
             Err(error) => completion.complete(Err(error)),
         }
+        true
+    }
+
+    fn has_queue(&self) -> bool {
+        true
+    }
+
+    fn queue_run(&self, works: Vec<Work>, completion: Completion) -> bool {
+        if works.iter().any(|work| self.core().check_work(work).is_err()) {
+            return queue_each(self, works, completion);
+        }
+        self.core().queue.join(Run { works: works.into(), completion }, false);
         true
     }
 
     fn run_queued(&self) -> bool {
         let core = self.core();
         core.queue.run_next(|waiting| match core.background.check_open() {
-            Ok(()) if waiting.is_empty() => {}
-            Ok(()) => core.updater.run_round(waiting, waiting.len()),
-            Err(error) => waiting.drain(..).for_each(|(_, completion)| completion.complete(Err(error.clone()))),
+            Ok(()) if waiting.runs.is_empty() => {}
+            Ok(()) => core.updater.run_round(waiting),
+            Err(error) => waiting.fail_all(&error),
         })
     }
 
@@ -700,6 +713,10 @@ impl Backend for KvStore {
 
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.core().cold.find(&self.core().reader, keys)
+    }
+
+    fn may_rehearse(&self) -> bool {
+        self.core().cold.may_rehearse()
     }
 
     fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {

@@ -6,7 +6,7 @@
 //! the key could reappear after a crash, if the system clock went backwards.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use smallvec::SmallVec;
@@ -19,29 +19,24 @@ use super::mutate::{PENDING, Writer};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
+use super::waiting::{Run, Waiting};
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
 use crate::execution::draft::{Change, Content, Counting, Draft, KnownSource, Listed, Paged, Writing};
 use crate::execution::expired_fields::reports_expiry;
 use crate::execution::feed::Event;
-use crate::execution::round::{Admission, Ran, Round, Watchers, Work};
+use crate::execution::round::{Admission, Round, Watchers, Work};
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
 use crate::interface::database::belongs_to;
 use crate::interface::limits::Limits;
 use crate::interface::operation::Outcome;
 use crate::interface::stats::{Observer, observe};
-use crate::log::commit::run_callback;
 use crate::system::sync::{Arc, StdArc};
 
 /// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
 /// model tests have no clock.
 pub(super) const MAX_ROUND_TIME: Duration = if cfg!(shuttle) { Duration::MAX } else { Duration::from_millis(5) };
-/// A round locks the keys of at most this many requests.
-pub(super) const MAX_ROUND_REQUESTS: usize = 256;
-
-/// Requests that wait for their round, oldest first.
-pub(super) type Waiting = VecDeque<(Work, Completion)>;
 
 #[derive(Clone)]
 pub(super) struct Updater {
@@ -58,14 +53,14 @@ pub(super) struct Updater {
 impl Updater {
     /// Runs one request at once. Its panic reaches the caller.
     pub(super) fn run(&self, work: Work, completion: Completion) {
-        self.run_and_append(&mut VecDeque::from([(work, completion)]), 1, true);
+        self.run_and_append(&mut Waiting::new([Run::of_one(work, completion)].into()), 1, true);
     }
 
-    /// Runs some of the first `count` requests as one round, and removes them from the queue.
-    pub(super) fn run_round(&self, waiting: &mut Waiting, count: usize) {
+    /// Runs the first requests as one round, and removes them.
+    pub(super) fn run_round(&self, waiting: &mut Waiting) {
         // A full disk accepts some requests and refuses others, so each must be a batch of its own.
-        let max_requests = if self.writer.reader.log.space.is_read_only() { 1 } else { MAX_ROUND_REQUESTS };
-        self.run_and_append(waiting, count.min(max_requests), false);
+        let count = if self.writer.reader.log.space.is_read_only() { 1 } else { waiting.works().count() };
+        self.run_and_append(waiting, count, false);
     }
 
     /// See [`KvStore::apply_entries`](crate::KvStore::apply_entries).
@@ -126,8 +121,8 @@ impl Updater {
         let Writer { reader, feed, key_locks, .. } = &*self.writer;
 
         // 1. Lock the keys, or all keys if a request computes its own.
-        let works = || waiting.iter().take(count).map(|(work, _)| work);
-        let keys = works().map(Work::keys).collect::<Option<Vec<_>>>();
+        let works: SmallVec<[&Work; 16]> = waiting.works().take(count).collect();
+        let keys = works.iter().map(|work| work.keys()).collect::<Option<Vec<_>>>();
         let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
 
         // 2. Run the requests in order, on one draft.
@@ -142,7 +137,7 @@ impl Updater {
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.share_cache(&mut draft, Writing::Patches);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
-                Round::run(draft, watchers, works(), admit, is_late)
+                Round::run(draft, watchers, works, admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
             drop(locks);
@@ -151,7 +146,7 @@ impl Updater {
 
         // 3. Prepare the replies and events, which the log releases after its fsync.
         let (count, is_changed, expired) = (ran.len(), ran.iter().any(|ran| ran.has_effect), history.expired_keys);
-        ran.iter().zip(&*waiting).for_each(|(ran, (_, completion))| _ = completion.charge(&ran.result));
+        waiting.charge(&ran);
         let mut unanswered = Some((ran, history));
         // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
         let mut response = |is_written: bool| {
@@ -160,7 +155,7 @@ impl Updater {
             events.retain(|event| {
                 is_written || matches!(event, Event::Message { channel, .. } if !reports_expiry(channel))
             });
-            let (completion, result) = answer_all(ran, waiting.drain(..count).map(|(_, completion)| completion));
+            let (completion, result) = waiting.answer(ran);
             let (completion, result) = announce(feed, events, completion, result);
             PendingResponse { completion, result, requests: count as u64 }
         };
@@ -207,9 +202,9 @@ impl Updater {
     /// just become full, so each request then runs alone.
     fn refuse(&self, waiting: &mut Waiting, count: usize, error: Error) {
         if count == 1 {
-            return self.writer.refuse(Err(error), waiting.pop_front().map(|(_, completion)| completion));
+            return self.writer.refuse(Err(error), Some(waiting.pop_one()));
         }
-        waiting.iter().take(count).for_each(|(_, completion)| completion.refund());
+        waiting.refund(count);
         (0..count).for_each(|_| self.run_and_append(waiting, 1, false));
     }
 
@@ -296,18 +291,4 @@ impl Updater {
         let shards = lock_shards(reader, writes, &mut found)?;
         self.writer.write_all(&batch, &found, shards, response)
     }
-}
-
-/// One completion and its result that stand for all requests of a round.
-fn answer_all(mut ran: Vec<Ran>, mut completions: impl Iterator<Item = Completion>) -> (Completion, Result<Outcome>) {
-    if ran.len() == 1 {
-        return (completions.next().expect(PENDING), ran.remove(0).result);
-    }
-    let answers: Vec<_> = completions.zip(ran).collect();
-    let answer = move |committed: Result<Outcome>| {
-        for (completion, Ran { result, .. }) in answers {
-            run_callback(|| completion.complete(committed.clone().and(result)));
-        }
-    };
-    (Completion::call(answer), Ok(Outcome::Done))
 }

@@ -33,6 +33,14 @@ pub(super) struct Job {
     current: Option<u64>,
 }
 
+/// How a job goes on after it has begun a request.
+enum Step {
+    Next,
+    End,
+    /// The request with this number must run on another thread.
+    Slow(u64, Box<Request>, Option<CommandId>),
+}
+
 impl Job {
     pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>, waiting: WaitingRequests) -> Self {
         let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
@@ -46,38 +54,33 @@ impl Job {
         // Requests that have arrived during a confirmation need another one, so they wait for the next job.
         let is_confirmed = self.waiting.front().and_then(|(request, _)| request.is_confirmed);
         self.responses.lane().inspect(|lane| lane.set_confirmed(is_confirmed == Some(true)));
-        for count in 0.. {
-            if count % PREFETCHED_REQUESTS == 0 {
+
+        let mut prefetched = 0;
+        loop {
+            if prefetched == 0 {
                 if let Some(read) = self.next_disk_read() {
                     return self.end_after(read);
                 }
                 self.handler.prefetch(&self.waiting);
+                prefetched = PREFETCHED_REQUESTS;
             }
-            let admission = self.handler.admission(&self.responses);
-            let (request, work) = match self
-                .waiting
-                .pop_front_if(|next| next.0.is_confirmed == is_confirmed && admission.may_begin(next))
-            {
-                Some((request, Task::Run(work))) => (request, work),
-                Some((request, Task::Refuse(error))) => {
-                    self.responses.refuse(request, error, now);
-                    continue;
+
+            if let Some(count) = self.begin_run(prefetched, now) {
+                prefetched -= count;
+            } else {
+                prefetched -= 1;
+                match self.begin_one(is_confirmed, now) {
+                    Step::Next => {}
+                    Step::End => return,
+                    Step::Slow(number, request, sent_as) => {
+                        return self.run_slowly(move |job| job.do_request(number, *request, sent_as));
+                    }
                 }
-                None => return,
-            };
-            let number = request.number;
-            let sent_as = request.format.command();
-            self.responses.begin(request, now);
-            self.current = Some(number);
-            if self.handler.is_slow(&work) {
-                return self.run_slowly(move |job| job.do_request(number, work, sent_as));
             }
-            // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
-            let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
-            self.do_request(number, work, sent_as);
-            if self.waiting.is_empty() || has_value && !self.responses.has_room() {
+            if self.waiting.is_empty() {
                 return;
             }
+
             // The request may have taken long, for example for a disk read. Check whether earlier writes are due for a
             // commit.
             now = Instant::now();
@@ -86,6 +89,42 @@ impl Job {
                 return;
             }
         }
+    }
+
+    /// Submits up to `max` consecutive writes as a run, if there are several. Returns their number.
+    fn begin_run(&mut self, max: usize, now: Instant) -> Option<usize> {
+        let (first, works) = self.handler.take_run(&mut self.waiting, max, &self.session, &self.responses)?;
+        let (number, count) = (first.number, works.len());
+        self.responses.begin(first, now);
+        self.handler.writes.submit_run(works, self.responses.completion(number));
+        Some(count)
+    }
+
+    /// Runs or submits the next request, if it may begin and has this confirmation.
+    fn begin_one(&mut self, is_confirmed: Option<bool>, now: Instant) -> Step {
+        let admission = self.handler.admission(&self.responses);
+        let next = self.waiting.pop_front_if(|next| next.0.is_confirmed == is_confirmed && admission.may_begin(next));
+        let (pending, request) = match next {
+            Some((pending, Task::Run(request))) => (pending, request),
+            Some((pending, Task::Refuse(error))) => {
+                self.responses.refuse(pending, error, now);
+                return Step::Next;
+            }
+            None => return Step::End,
+        };
+
+        let (number, sent_as) = (pending.number, pending.format.command());
+        self.responses.begin(pending, now);
+        self.current = Some(number);
+        if self.handler.is_slow(&request) {
+            return Step::Slow(number, Box::new(request), sent_as);
+        }
+
+        // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
+        let has_value = !matches!(request, Request::Verb(Verb::Set { .. }, _));
+        self.do_request(number, request, sent_as);
+        let is_full = has_value && !self.waiting.is_empty() && !self.responses.has_room();
+        if is_full { Step::End } else { Step::Next }
     }
 
     /// The read that the next requests would wait for: first for their keys, and then for pages of collections.

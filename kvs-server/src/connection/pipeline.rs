@@ -69,6 +69,7 @@ impl Pipeline {
         let mut request = PendingRequest {
             number: self.last,
             count: 1,
+            later: Vec::new(),
             operation,
             weight,
             is_write,
@@ -95,6 +96,7 @@ impl Pipeline {
         let request = PendingRequest {
             number,
             count,
+            later: Vec::new(),
             operation: Label::Set,
             weight: count,
             is_write: true,

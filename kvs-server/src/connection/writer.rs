@@ -119,14 +119,13 @@ impl ResponseWriter {
                 self.client.shared.fatal_error.notify_one();
             }
             self.turn_bytes += reply.value_bytes();
+            // Sets that have all succeeded need no list of results.
+            let are_all_done = request.later.is_empty() && matches!(reply, Reply::Engine(Ok(Outcome::Done)));
+            if (request.count > 1 || !request.later.is_empty()) && !are_all_done {
+                self.finish_run(pipeline, &request, times, reply, now);
+                continue;
+            }
             if let ResponseFormat::Resp(format) = request.format {
-                if request.count > 1
-                    && let Reply::Engine(Ok(Outcome::All(results))) = reply
-                {
-                    pipeline.release(&request);
-                    self.finish_each_set(&request, format, times, results, now);
-                    continue;
-                }
                 if let Reply::Engine(Ok(outcome)) = &reply
                     && let Some(wait) = Wait::of(outcome)
                 {
@@ -229,22 +228,37 @@ impl ResponseWriter {
         }
     }
 
-    /// Writes the responses to a run of SETs of which some have failed.
-    fn finish_each_set(
+    /// Writes the responses to a run.
+    fn finish_run(
         &mut self,
-        run: &PendingRequest,
-        format: Format,
+        pipeline: &mut Pipeline,
+        first: &PendingRequest,
         times: Times,
-        results: Vec<kvs_engine::Result<Outcome>>,
+        reply: Reply,
         now: Instant,
     ) {
-        debug_assert_eq!(results.len(), run.count as usize, "each SET has a result");
-        for (number, result) in (run.number..).zip(results) {
-            if result.as_ref().is_err_and(Error::is_fatal) {
-                self.client.shared.fatal_error.notify_one();
+        let entries = || std::iter::once(first).chain(&first.later);
+        let count = entries().map(|entry| entry.count as usize).sum();
+        let mut results = reply.into_results(count).into_iter();
+        debug_assert_eq!(results.len(), count, "each request has a result");
+
+        for entry in entries() {
+            let ResponseFormat::Resp(format) = entry.format else { unreachable!("only Redis clients have runs") };
+            pipeline.release(entry);
+            let have_succeeded = results.as_slice().iter().take(entry.count as usize).all(Format::is_success);
+            let results = results.by_ref().take(entry.count as usize);
+
+            if have_succeeded && self.deliveries.is_none() && !self.has_unknown_outcome {
+                self.client.record_response(entry, times, None, self.stalled_until, now);
+                results.flatten().for_each(|outcome| format.write(Ok(outcome), self.output.tail()));
+                continue;
             }
-            let set = PendingRequest { number, count: 1, weight: 1, format: ResponseFormat::Resp(format), ..*run };
-            self.finish_resp(&set, format, times, Reply::Engine(result), now);
+            for (request, result) in entry.each(format).zip(results) {
+                if result.as_ref().is_err_and(Error::is_fatal) {
+                    self.client.shared.fatal_error.notify_one();
+                }
+                self.finish_resp(&request, format, times, Reply::Engine(result), now);
+            }
         }
     }
 

@@ -48,6 +48,10 @@ impl DiskReads {
         requests: impl Iterator<Item = &'a mut WaitingRequest>,
         session: &Session,
     ) -> Option<Box<dyn DiskRead>> {
+        if !self.store.may_rehearse() {
+            return None;
+        }
+
         let read_for = |(pending, work): &mut WaitingRequest| {
             let request = work.request().filter(|request| request.has_rehearsal())?;
             // A rehearsal that finds nothing, or that panics, is not repeated.

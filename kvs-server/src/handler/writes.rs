@@ -77,6 +77,14 @@ impl Writes {
         }
     }
 
+    /// Like [`submit`](Self::submit), for a [run](super::runs).
+    pub(crate) fn submit_run(&self, works: Vec<Work>, completion: Completion) {
+        write_coalescer::begin_write();
+        if self.store.queue_run(works, completion) {
+            self.has_queued.swap(true, Ordering::AcqRel);
+        }
+    }
+
     /// The shortcut for plain sets; see [`Backend::enqueue_sets`](kvs_engine::Backend::enqueue_sets).
     pub(super) fn submit_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
         write_coalescer::begin_write();

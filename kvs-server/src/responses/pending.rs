@@ -11,8 +11,10 @@ use kvs_protocol::{RequestId, WireError};
 pub(crate) struct PendingRequest {
     /// The sequence number of the request within its connection, starting at 1.
     pub(crate) number: u64,
-    /// How many consecutive requests this entry stands for. They all get the same reply, unless some fail.
+    /// How many consecutive requests with the same command this entry stands for.
     pub(crate) count: u32,
+    /// If the entry begins a run: the other entries of that run, which are not in the response queue.
+    pub(crate) later: Vec<PendingRequest>,
     pub(crate) operation: Label,
     /// How many requests the metrics count for this one.
     pub(crate) weight: u32,
@@ -33,6 +35,42 @@ pub(crate) struct PendingRequest {
     /// The memory that the request uses, in bytes.
     pub(crate) bytes: usize,
     pub(crate) received: Instant,
+}
+
+impl PendingRequest {
+    /// Adds the next request to the run that this one begins. Repeated commands share an entry.
+    #[inline]
+    pub(crate) fn extend_run(&mut self, next: Self) {
+        let last = if self.later.is_empty() { &mut *self } else { self.later.last_mut().expect("it is not empty") };
+        if !last.is_repeated_by(&next) {
+            return self.later.push(next);
+        }
+        last.count += 1;
+        last.weight += 1;
+        last.bytes += next.bytes;
+    }
+
+    /// Whether the metrics and the reply of `next` need nothing that this entry lacks.
+    fn is_repeated_by(&self, next: &Self) -> bool {
+        let (ResponseFormat::Resp(own), ResponseFormat::Resp(other)) = (&self.format, &next.format) else {
+            return false;
+        };
+        let has_single_weights = self.weight == self.count && next.weight == 1;
+        own == other && self.operation == next.operation && self.received == next.received && has_single_weights
+    }
+
+    /// An entry for each request that this entry stands for. They have no memory of their own.
+    pub(crate) fn each(&self, format: Format) -> impl Iterator<Item = Self> {
+        (self.number..self.number + u64::from(self.count)).map(move |number| Self {
+            number,
+            count: 1,
+            later: Vec::new(),
+            weight: self.weight / self.count,
+            format: ResponseFormat::Resp(format),
+            bytes: 0,
+            ..*self
+        })
+    }
 }
 
 /// What the server does for a request.

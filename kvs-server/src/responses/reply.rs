@@ -2,7 +2,7 @@
 
 use kvs_commands::json::answer_of;
 use kvs_commands::{Failure, Format};
-use kvs_engine::{Error, Outcome};
+use kvs_engine::{Error, Outcome, results_of_run};
 use kvs_protocol::{Answer, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::Receiver;
 
@@ -62,6 +62,16 @@ impl Reply {
     pub(crate) fn is_wrong_token(&self) -> bool {
         let (Self::Refused(WireError { code, .. }) | Self::Failed(Failure { code, .. })) = self else { return false };
         *code == ErrorCode::Unauthenticated
+    }
+
+    /// The result of each request, given the reply to a run of `count` requests.
+    pub(crate) fn into_results(self, count: usize) -> Vec<Result<Outcome, Error>> {
+        let result = match self {
+            Self::Engine(result) => result,
+            // Only a panic keeps the engine from answering. Some of the requests may have run.
+            _ => Err(Error::OutcomeUnknown),
+        };
+        results_of_run(result, count)
     }
 
     /// Converts the reply for a JSON client. The outer `Err` returns a reply that has no single body.

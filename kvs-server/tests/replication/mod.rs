@@ -35,6 +35,7 @@ mod queues;
 mod random_faults;
 mod redelivery;
 mod resources;
+mod runs;
 mod shards;
 mod sizes;
 mod stores;

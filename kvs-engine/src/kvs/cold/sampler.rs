@@ -36,11 +36,20 @@ impl Sampler {
         if left > 0 {
             return Some(left);
         }
-        let is_due = microseconds(self.created.elapsed()) >= self.next_sample_us.load(Ordering::Relaxed);
-        is_due.then(|| {
+        self.is_due().then(|| {
             self.pause(MIN_PAUSE);
             SAMPLE_CHECKS
         })
+    }
+
+    /// Whether [`checks_left`](Self::checks_left) would allow a check. It begins no sample.
+    pub(super) fn allows_check(&self) -> bool {
+        self.checks_left.load(Ordering::Relaxed) > 0 || self.is_due()
+    }
+
+    #[inline]
+    fn is_due(&self) -> bool {
+        microseconds(self.created.elapsed()) >= self.next_sample_us.load(Ordering::Relaxed)
     }
 
     pub(super) fn set_checks_left(&self, left: u32) {
