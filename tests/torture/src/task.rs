@@ -16,7 +16,7 @@ pub enum Script {
     Short,
     /// Many threads run random operations on shared keys, until the process is killed or all operations are done.
     Mixed,
-    /// Reads all keys in turn, until the process is killed.
+    /// Reads all keys in turn from their files, until the process is killed.
     Read,
 }
 
@@ -87,6 +87,8 @@ impl Task {
             segment_bytes: self.segment_bytes,
             compaction_threshold_bytes: self.threshold_bytes,
             checkpoint_bytes: self.checkpoint_bytes,
+            // Otherwise, repeated reads would not reach the files.
+            node_cache_bytes: (self.script == Script::Read).then_some(0),
             ..Options::default()
         }
     }

@@ -255,7 +255,8 @@ fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     );
     let segment = task.directory.join("00000001.log");
     std::fs::File::options().write(true).open(&segment).unwrap().set_len(LEFT_BYTES).unwrap();
-    for report in reports {
+    for (count, report) in reports.enumerate() {
+        assert!(count < 100_000, "the workload does not read the truncated segment");
         assert!(matches!(&report, Report::Read(key, found) if *found == value_of(1, *key as u64)), "{report:?}");
     }
     assert_eq!(process.finish().unwrap().0, None, "SIGBUS must kill the process");
