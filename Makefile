@@ -18,7 +18,7 @@ down: ## deletes everything that `up` created, and the remains of an interrupted
 	@scripts/down
 test: ## runs the tests that need only Rust and a C++ compiler, and no root
 	@tests/bin/test
-test-all: ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Debian, root, Go and micromamba
+test-all: ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Debian, root, Go, Python, Node.js and micromamba
 	@scripts/tools test
 	@tests/bin/test
 	@tests/bin/test-with-tools

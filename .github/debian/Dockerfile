@@ -1,10 +1,11 @@
 # Debian 12 with the prerequisites of scripts/tools, for the workflow `debian`.
-FROM rust:1.95.0-bookworm
-COPY --from=golang:1.26-bookworm /usr/local/go /usr/local/go
+FROM rust:1.100.1-bookworm
+COPY --from=golang:1.27-bookworm /usr/local/go /usr/local/go
 COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/micromamba
-# Debian 12 has Node.js 18, and some packages of the tests need 20.
-COPY --from=node:20-bookworm-slim /usr/local /usr/local
-ENV LANG=C.UTF-8 PATH=/usr/local/go/bin:$PATH
+# The languages of the tested clients. Those of Debian 12 are too old.
+RUN micromamba create --yes --prefix /opt/languages --override-channels --channel conda-forge \
+  python=3.15 nodejs=26 openjdk=25 maven=3.10
+ENV LANG=C.UTF-8 PATH=/usr/local/go/bin:/opt/languages/bin:$PATH
 
 RUN rustup component add rustfmt clippy
 # An installed Debian has these packages. The package lists stay, because scripts/tools reads them.

@@ -1,7 +1,7 @@
 import java.util.List;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
-import redis.clients.jedis.JedisPooled;
+import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.args.ExpiryOption;
 import redis.clients.jedis.params.GetExParams;
 import redis.clients.jedis.params.SetParams;
@@ -18,7 +18,7 @@ public class CheckJedis {
     }
 
     /** Counts a request in a fixed window of a second, and returns whether it is one of the first three. */
-    static boolean allowed(JedisPooled store, String user) {
+    static boolean allowed(RedisClient store, String user) {
         try (var transaction = store.multi()) {
             var count = transaction.incr("hits:" + user);
             transaction.expire("hits:" + user, 1, ExpiryOption.NX);
@@ -28,7 +28,7 @@ public class CheckJedis {
     }
 
     /** Sells seats. WATCH makes EXEC fail if the other worker sold one in between. */
-    static void sell(JedisPooled store, int seats) {
+    static void sell(RedisClient store, int seats) {
         for (int sold = 0; sold < seats; ) {
             try (var transaction = store.transaction(false)) {
                 transaction.watch("seats");
@@ -43,7 +43,8 @@ public class CheckJedis {
     public static void main(String[] arguments) throws Exception {
         String password = arguments.length > 2 && !arguments[2].isEmpty() ? arguments[2] : null;
         var server = new HostAndPort(arguments[0], Integer.parseInt(arguments[1]));
-        try (var store = new JedisPooled(server, DefaultJedisClientConfig.builder().password(password).build())) {
+        var config = DefaultJedisClientConfig.builder().password(password).build();
+        try (var store = RedisClient.builder().hostAndPort(server).clientConfig(config).build()) {
             store.del("page", "job", "hits:alice", "seats");
             long began = System.nanoTime();
             check(store.setex("page", 1, "v"), "OK", "SETEX");

@@ -1,8 +1,8 @@
 import java.net.SocketTimeoutException;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
-import redis.clients.jedis.JedisPooled;
 import redis.clients.jedis.JedisPubSub;
+import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.exceptions.JedisConnectionException;
 
 /** Jedis with the timeouts of docs/connect.md, behind node/silent_proxy.js: CheckTimeouts HOST PORT PASSWORD. */
@@ -34,7 +34,8 @@ public class CheckTimeouts {
     public static void main(String[] arguments) {
         var config = DefaultJedisClientConfig.builder().password(arguments[2])
                 .connectionTimeoutMillis(2000).socketTimeoutMillis(10_000).blockingSocketTimeoutMillis(10_000).build();
-        try (var store = new JedisPooled(new HostAndPort(arguments[0], Integer.parseInt(arguments[1])), config)) {
+        var server = new HostAndPort(arguments[0], Integer.parseInt(arguments[1]));
+        try (var store = RedisClient.builder().hostAndPort(server).clientConfig(config).build()) {
             timesOut(() -> store.incr("java:silence-1"));
             if (!"1".equals(store.get("java:silence-1"))) {
                 throw new AssertionError("the write did not take effect once");
