@@ -4,7 +4,7 @@
 #   docker build --tag localhost/aryavarth/kvs-operator:0.10.0 --target kvs-operator .
 #
 # scripts/images uses this file too, and replaces the first stage by programs that it has built on the host.
-ARG RUST_IMAGE=rust:1.95-bookworm
+ARG RUST_IMAGE=rust:1.100-bookworm
 FROM ${RUST_IMAGE} AS build
 WORKDIR /src
 COPY . .

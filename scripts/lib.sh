@@ -122,7 +122,7 @@ need_programs() { # PROGRAM=WHERE IT COMES FROM...
   [ -z "$missing" ] || stop "install these programs first:$missing"
 }
 # shellcheck disable=SC2034
-compilers=("cargo=Rust 1.95, from rustup" "cc=Debian's gcc and libc6-dev" "c++=Debian's g++")
+compilers=("cargo=Rust 1.100, from rustup" "cc=GCC 16, with the headers of the C library" "c++=GCC 16, with C++")
 # Runs `tar --create` so that equal files give an equal archive on every machine.
 pack() { tar --create --sort name --owner 0 --group 0 --numeric-owner --mode u+rw,go=rX --mtime "@${SOURCE_DATE_EPOCH:-0}" "$@"; }
 clock() { if [ "$1" -lt 60 ]; then echo "$1 s"; else echo "$(($1 / 60)) min $(($1 % 60)) s"; fi; }

@@ -19,7 +19,7 @@ pub(crate) const QUOTED_BYTES: usize = 64;
 pub(crate) const INLINE_WORDS: usize = 8;
 
 /// Some words of a command.
-pub(crate) type WordList<'a> = SmallVec<[&'a [u8]; INLINE_WORDS]>;
+pub(crate) type WordList<'a> = SmallVec<&'a [u8], INLINE_WORDS>;
 
 /// Where the keys are among the words of a command. The command's name has position 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

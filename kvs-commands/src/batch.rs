@@ -81,7 +81,7 @@ impl Batch {
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
         // A leader of 0.9.0 returns stamps only if the request has this field.
         let stamps = command.asks_for_versions().then(Vec::new);
-        Self { stamps, ..Self::new(Steps::from_buf([Step::Command(command)]), None, version, scripts) }
+        Self { stamps, ..Self::new(Steps::from([Step::Command(command)]), None, version, scripts) }
     }
 
     /// A batch by which a leader of 0.9.0 removes some keys of a database for a flush, so without the notification `del`.

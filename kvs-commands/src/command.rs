@@ -42,7 +42,7 @@ pub struct Command {
     /// The words, without separators. One allocation for each word would multiply the memory of short keys.
     bytes: Vec<u8>,
     /// Where each word ends in `bytes`.
-    ends: SmallVec<[u32; 4]>,
+    ends: SmallVec<u32, 4>,
     /// Whether the leader runs the command, which [needs no round](Row::has_leader_form) on a single server.
     pub(crate) goes_to_leader: bool,
     /// Why a blocking command is tried.

@@ -45,7 +45,7 @@ impl Place {
     pub(crate) fn text(self) -> Vec<u8> {
         let bits = interleave(cell(self.longitude, 180.0), cell(self.latitude, 90.0));
         let character = |index: u32| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * index) & 31) as usize];
-        (0..10).map(character).chain([b'0']).collect()
+        (0..10).map(character).chain(*b"0").collect()
     }
 
     /// The shortest way to another place, in meters.

@@ -39,7 +39,7 @@ impl Registrations {
     fn take(&self, bytes: usize) -> Result<(), WireError> {
         let limit_bytes = self.limit_bytes.load(Ordering::Relaxed);
         let add = |used_bytes: usize| Some(used_bytes + bytes).filter(|sum| *sum <= limit_bytes);
-        if self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok() {
+        if self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok() {
             return Ok(());
         }
 

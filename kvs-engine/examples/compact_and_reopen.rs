@@ -3,7 +3,7 @@
 //! ```sh
 //! cargo run --package kvs-engine --example compact_and_reopen
 //! ```
-#![expect(clippy::print_stdout, reason = "the output is the point of an example")]
+#![allow(clippy::print_stdout, reason = "the output is the point of an example")]
 
 use kvs_engine::{KvStore, KvsEngine as _};
 

@@ -187,7 +187,7 @@ fn local_entry(entry: fs::DirEntry) -> Option<Entry> {
 }
 
 fn file_info(found: &fs::Metadata) -> Option<FileInfo> {
-    Some(FileInfo { bytes: found.len(), modified: found.modified().ok()? }).filter(|_| found.is_file())
+    found.is_file().then_some(FileInfo { bytes: found.len(), modified: found.modified().ok()? })
 }
 
 #[cfg(not(feature = "object-storage"))]

@@ -13,7 +13,7 @@ async fn main() -> ExitCode {
     kvs_protocol::name_service::use_built_in_sources();
     // Install the crypto provider before the first connection. If two providers are available, rustls panics unless one
     // of them is chosen.
-    rustls::crypto::ring::default_provider().install_default().expect("no provider is installed before main");
+    kvs_protocol::crypto::provider().install_default().expect("no provider is installed before main");
     match run::run(Cli::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

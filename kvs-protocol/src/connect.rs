@@ -88,7 +88,7 @@ impl ClientTls {
     /// # Errors
     /// Can return any [`TlsError`] except `File`.
     pub fn from_pem(ca_certificates: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::crypto::provider());
         let verifier = Verifier::new(certificates("the CA certificate", ca_certificates)?, Arc::clone(&provider))?;
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));

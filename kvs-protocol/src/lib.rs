@@ -31,6 +31,8 @@ pub mod compact;
 pub mod config;
 #[cfg(feature = "tls")]
 mod connect;
+#[cfg(feature = "tls")]
+pub mod crypto;
 mod error_code;
 pub mod events;
 mod frame;

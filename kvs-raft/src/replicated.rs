@@ -511,8 +511,9 @@ impl Backend for ReplicatedStore {
     }
 
     fn idle_collections(&self) -> Vec<Vec<u8>> {
+        let idle = self.shared.frontend.store.get().idle_collections();
         // A former leader only frees its cache.
-        Some(self.shared.frontend.store.get().idle_collections()).filter(|_| self.cleans_up()).unwrap_or_default()
+        if self.cleans_up() { idle } else { Vec::new() }
     }
 
     fn erase(&self, hurry_archive: &dyn Fn() -> Result<()>) -> Result<u64> {

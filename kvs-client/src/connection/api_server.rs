@@ -74,7 +74,7 @@ impl Cluster {
     ) -> Result<Self, ClusterError> {
         // Choose the TLS provider explicitly, because two dependencies could each install a default. An error means
         // that a provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kvs_protocol::crypto::provider().install_default();
         let unusable = |error: &(dyn StdError + 'static)| ClusterError::Kubeconfig(with_sources(error));
         let options = KubeConfigOptions { context: access.context.clone(), ..KubeConfigOptions::default() };
         let mut config = match (&access.kubeconfig, &access.context) {

@@ -86,8 +86,7 @@ impl Read for Utf16 {
             if read_more(&mut self.source, &mut self.pending, UTF16_CHUNK_BYTES)? == 0 {
                 return if self.pending.is_empty() { Ok(0) } else { Err(invalid()) };
             }
-            let mut units: Vec<u16> =
-                self.pending.chunks_exact(2).map(|pair| (self.unit)([pair[0], pair[1]])).collect();
+            let mut units: Vec<u16> = self.pending.as_chunks().0.iter().copied().map(self.unit).collect();
             // The first half of a surrogate pair waits for its second half.
             units.pop_if(|unit| matches!(unit, 0xd800..0xdc00));
             self.pending.drain(..units.len() * 2);

@@ -275,7 +275,6 @@ async fn forward(stream: TcpStream, path: &str, state: &Mutex<State>, mut cut: b
     }
 }
 
-#[expect(clippy::result_large_err, reason = "the library's signature")]
 fn choose_protocol(_request: &Request, mut response: Response) -> Result<Response, ErrorResponse> {
     response.headers_mut().insert("sec-websocket-protocol", "v5.channel.k8s.io".parse().unwrap());
     Ok(response)

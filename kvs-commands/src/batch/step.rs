@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use crate::command::Command;
 
 /// The commands of a batch. Most batches have one.
-pub(super) type Steps = SmallVec<[Step; 1]>;
+pub(super) type Steps = SmallVec<Step, 1>;
 
 /// One command of a batch.
 pub(super) enum Step {

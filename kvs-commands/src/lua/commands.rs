@@ -35,7 +35,7 @@ fn word_of(argument: Argument<'_>) -> Option<Cow<'_, [u8]>> {
 impl Callee for Commands<'_> {
     fn run(&mut self, arguments: &mut dyn Iterator<Item = Argument<'_>>) -> Result<Value> {
         let refusal = |text| Ok(Value::Error(Failure::new(text)));
-        let mut words = SmallVec::<[_; INLINE_WORDS]>::with_capacity(arguments.size_hint().0);
+        let mut words = SmallVec::<_, INLINE_WORDS>::with_capacity(arguments.size_hint().0);
         for argument in arguments {
             match word_of(argument) {
                 Some(word) => words.push(word),

@@ -144,7 +144,7 @@ fn elements_may_be_as_long_as_a_value() {
     let mut store = Store::default();
     store.run(|draft| {
         let mut sorted = SortedSet::open(draft, KEY)?;
-        [b'c', b'a', b'b'].into_iter().try_for_each(|last| sorted.insert(&member(last), 1.0))?;
+        b"cab".iter().try_for_each(|&last| sorted.insert(&member(last), 1.0))?;
         assert_eq!((sorted.rank(&member(b'c'))?, sorted.count_below_member(&member(b'b'), true)?), (Some(2), 2));
         let too_long = sorted.insert(&vec![0; DEFAULT_MAX_VALUE_BYTES + 1], 1.0);
         assert!(matches!(too_long, Err(Error::TooLarge { what: Measure::Value, .. })));

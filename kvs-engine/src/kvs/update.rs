@@ -121,7 +121,7 @@ impl Updater {
         let Writer { reader, feed, key_locks, .. } = &*self.writer;
 
         // 1. Lock the keys, or all keys if a request computes its own.
-        let works: SmallVec<[&Work; 16]> = waiting.works().take(count).collect();
+        let works: SmallVec<&Work, 16> = waiting.works().take(count).collect();
         let keys = works.iter().map(|work| work.keys()).collect::<Option<Vec<_>>>();
         let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
 
@@ -161,8 +161,8 @@ impl Updater {
         };
 
         // 4. Append the last change of each key. Without a change, the replies wait only for what they have read.
-        let texts: SmallVec<[_; 2]> = changes.iter().map(|(_, content)| content.as_ref().map(Content::text)).collect();
-        let writes: SmallVec<[_; 2]> =
+        let texts: SmallVec<_, 2> = changes.iter().map(|(_, content)| content.as_ref().map(Content::text)).collect();
+        let writes: SmallVec<_, 2> =
             changes.iter().zip(&texts).map(|(change, text)| Write::of_content(change, text.as_deref())).collect();
         match self.write(&writes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
             Ok(true) => {

@@ -15,13 +15,13 @@ use crate::log::commit::run_callback;
 
 /// Consecutive requests of one lane.
 pub(super) struct Run {
-    pub(super) works: SmallVec<[Work; 1]>,
+    pub(super) works: SmallVec<Work, 1>,
     pub(super) completion: Completion,
 }
 
 impl Run {
     pub(super) fn of_one(work: Work, completion: Completion) -> Self {
-        Self { works: SmallVec::from_buf([work]), completion }
+        Self { works: SmallVec::from([work]), completion }
     }
 }
 

@@ -47,7 +47,7 @@ fn is_excluded_by_port(target: &Uri, no_proxy: &str) -> bool {
     let port = format!(":{}", target.port_u16().unwrap_or(HTTPS_PORT));
     let hosts = no_proxy.split(',').filter_map(|entry| entry.trim().strip_suffix(&port));
     let hosts = Vec::from_iter(hosts.map(|host| host.trim_matches(['[', ']']))).join(",");
-    Matcher::builder().all("http://localhost").no(hosts).build().intercept(target).is_none()
+    Matcher::builder().all("http://localhost").no(hosts).build_lossy().intercept(target).is_none()
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
 
     async fn error_of(proxy: String) -> String {
         let target = Uri::from_static("https://s3.example");
-        let proxy = Matcher::builder().all(proxy).build().intercept(&target).unwrap();
+        let proxy = Matcher::builder().all(proxy).build_lossy().intercept(&target).unwrap();
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tunnel(tcp, &proxy, target).await.unwrap_err().to_string()

@@ -43,7 +43,7 @@ pub(super) struct Transport {
 impl Transport {
     /// A transport that trusts these CAs.
     pub(super) fn new(roots: RootCertStore) -> Self {
-        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let tls = ClientConfig::builder_with_provider(Arc::new(kvs_protocol::crypto::provider()));
         let tls = tls.with_safe_default_protocol_versions().expect("ring supports the default versions");
         Self { tls: tls.with_root_certificates(roots).with_no_client_auth() }
     }

@@ -5,7 +5,7 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
-use rustls::crypto::ring::default_provider;
+use kvs_protocol::crypto;
 
 use super::validate::ValidStore;
 use crate::crd::{Auth, ClaimRetention};
@@ -36,7 +36,7 @@ async fn find_or_create<'a>(
         return Ok(Some(found));
     }
     let mut random = [0; 32];
-    default_provider().secure_random.fill(&mut random).expect("the system has random numbers");
+    crypto::provider().secure_random.fill(&mut random).expect("the system has random numbers");
     let entries = entries(hex::encode(random)).into_iter().map(|(key, value)| (key.to_owned(), value));
     let secret = Secret { metadata, string_data: Some(entries.collect()), ..Secret::default() };
     secrets.create(&name, &secret).await.map(|()| None)

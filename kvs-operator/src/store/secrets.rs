@@ -11,12 +11,12 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kvs_protocol::certificate::validity;
+use kvs_protocol::crypto;
 use kvs_protocol::text_file;
 use kvs_resources::reasons;
 use ring::digest::{SHA256, digest};
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -207,7 +207,7 @@ pub fn check_certificate(
     }
     let leaf = chain.first().cloned().ok_or_else(|| no_certificate(CERTIFICATE_KEY))?;
     // kvs-server makes the same check when it starts.
-    CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| match error {
+    CertifiedKey::from_der(chain, private, &crypto::provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Problem::blocks(
             reasons::CERTIFICATE_MISMATCH,
             format!("tls.key of Secret {name} does not match its tls.crt; use the private key of this certificate"),

@@ -41,7 +41,6 @@ impl Slots {
     }
 
     /// The slots in ascending order.
-    #[must_use]
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = u16> {
         (0..SLOTS).filter(|slot| self.contains(*slot))
     }

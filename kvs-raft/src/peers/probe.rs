@@ -68,7 +68,7 @@ pub(super) struct Probe {
 impl Probe {
     pub(super) async fn run(self, address: String) {
         let (mut dialer, mut backoff) = (Dialer::new(address), FIRST_BACKOFF);
-        for generation in 0.. {
+        for generation in 0..=u64::MAX {
             let began = Instant::now();
             let failure = match dialer.dial(&self.own).await {
                 Ok((connection, _, endpoint)) => {

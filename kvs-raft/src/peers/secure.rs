@@ -61,7 +61,7 @@ impl Security {
             let cause = format!("a secret of the members has {shortest} bytes; it needs at least {MIN_SECRET_BYTES}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, cause));
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(kvs_protocol::crypto::provider());
         let versions = &[&rustls::version::TLS13];
         let self_signed = rcgen::generate_simple_self_signed(vec!["member".to_owned()]).map_err(io::Error::other)?;
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(self_signed.signing_key.serialize_der()));

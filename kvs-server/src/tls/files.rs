@@ -63,7 +63,7 @@ pub(super) fn load_files(settings: &TlsSettings) -> Result<Loaded, ServerError> 
     let first_expiring =
         chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
     let limiting = limiting_validity(&chain);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(kvs_protocol::crypto::provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .expect("ring has suites for both versions");

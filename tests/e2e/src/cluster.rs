@@ -62,7 +62,7 @@ impl Cluster {
     pub async fn connect(settings: Settings) -> Result<Self, Failure> {
         // Choose the TLS provider explicitly, because two dependencies could each install a default. An error means
         // that a provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kvs_protocol::crypto::provider().install_default();
         let unusable = |error: &dyn std::error::Error| {
             Failure::Setup(format!("{} is unusable: {error}", settings.kubeconfig.display()))
         };

@@ -91,8 +91,7 @@ fn inline_code(text: &str) -> impl Iterator<Item = String> {
     let parts: Vec<&str> = text.split('`').collect();
     let mut found = Vec::new();
     let mut is_in_link = false;
-    for pair in parts.chunks_exact(2) {
-        let (before, code) = (pair[0], pair[1]);
+    for &[before, code] in parts.as_chunks().0 {
         if let Some(last_bracket) = before.rfind(['[', ']']) {
             is_in_link = before[last_bracket..].starts_with('[');
         }

@@ -1,8 +1,6 @@
 //! Tests that a backup is complete and consistent while the store serves requests, that every flipped bit is detected,
 //! and that an incomplete backup never opens.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::collections::BTreeMap;

@@ -9,8 +9,6 @@
 //! recovery truncates the file and counts the bytes as torn. `src/log/tests/every_bit.rs` tests only the segment
 //! reader, and flips every bit of a 1 MiB log.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::ops::Range;

@@ -1,8 +1,6 @@
 //! Tests a power loss during `clear`. Any key that survives must have its old value. No key may survive once `clear`
 //! has returned.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! Tests how the engines store collections: the format version, crashes, the full disk, a group's steps and the tools.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,7 +1,5 @@
 //! Tests that a slow copy of a store costs neither a write nor the cache.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::Arc;

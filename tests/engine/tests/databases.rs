@@ -1,7 +1,5 @@
 //! Tests how the engines store databases: the format version, the checkpoint, the statistics and the tools.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::sync::Arc;
 
 use kvs_engine::backup::restore_storage;

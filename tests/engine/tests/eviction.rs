@@ -1,7 +1,5 @@
 //! Tests the limits that make a store evict its cache.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 

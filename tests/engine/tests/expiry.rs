@@ -1,7 +1,5 @@
 //! Tests expiring keys in the `kvs` engine: they require format version 4, and an expired key never reappears.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

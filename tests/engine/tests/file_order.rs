@@ -1,5 +1,4 @@
 //! Counts the reads of the work that covers a whole store, and the shape of the writes before an fsync.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::sync::Arc;
 

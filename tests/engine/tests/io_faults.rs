@@ -8,8 +8,6 @@
 //! The main test repeats one workload, and injects the fault at a later storage call in each run. Each of the other
 //! tests injects a fault at one particular call.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::io;

@@ -1,8 +1,6 @@
 //! Tests that a new segment never gets a number that the checkpoint lists, even after crashes. Recovery does not reread
 //! the records that the checkpoint covers, so a reused number would inherit the old segment's index entries.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::io;

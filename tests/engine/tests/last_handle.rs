@@ -1,8 +1,6 @@
 //! The thread that runs a completion callback may drop the last handle of the store, for example when a server closes a
 //! connection. The store must close cleanly, whatever its background threads are doing.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::io;

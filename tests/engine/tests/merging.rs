@@ -2,8 +2,6 @@
 //!
 //! Most tests write their small segments with a small `segment_bytes`, and then open the store with a larger one.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -1,7 +1,5 @@
 //! Tests that opening a store read-only returns the same data as opening it for writing, and changes no file.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::collections::BTreeMap;

@@ -1,7 +1,5 @@
 //! Tests long strings that are stored in pages: their bytes, their cost in the log, every reader, crashes and damage.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

@@ -2,8 +2,6 @@
 //! - A write arrives after the compaction has copied the old value, but before the index refers to the copy.
 //! - A compaction starts while the record that triggered it is still being written.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::sync::Arc;

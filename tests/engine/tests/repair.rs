@@ -1,8 +1,6 @@
 //! Tests `repair`. It must save every intact record, use the newest record of each key, report losses, and leave the
 //! source directory unchanged.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use crate::support;
 
 use std::collections::BTreeMap;

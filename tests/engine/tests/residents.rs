@@ -1,5 +1,4 @@
 //! Tests the hot keys that stay decoded: when a key becomes one, its budget, and the bytes that hot keys log.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,5 @@
 //! Tests rounds: waiting requests share one batch, and each still succeeds or fails alone.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 use std::sync::mpsc::channel;
 
 use kvs_engine::Error::{Io, KeyNotFound, NoSpace, TooLarge};

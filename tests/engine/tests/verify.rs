@@ -1,5 +1,4 @@
 //! Tests that verification reports all damage, and that verification and recovery classify the same states as corrupt.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use crate::support;
 

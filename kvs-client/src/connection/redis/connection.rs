@@ -47,7 +47,7 @@ impl Reply {
     /// The value after `name`, in an array of names and values.
     pub(crate) fn field(&self, name: &str) -> Option<&Self> {
         let Self::Array(fields) = self else { return None };
-        fields.chunks_exact(2).find(|pair| pair[0].bytes() == Some(name.as_bytes())).map(|pair| &pair[1])
+        fields.as_chunks().0.iter().find(|[field, _]| field.bytes() == Some(name.as_bytes())).map(|[_, value]| value)
     }
 
     pub(crate) fn into_array(self) -> Option<Vec<Self>> {

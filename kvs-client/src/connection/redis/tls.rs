@@ -50,7 +50,7 @@ impl Tls {
         let name = ServerName::try_from(name.clone()).map_err(|_| {
             Error::Usage(format!("'{}' is not a valid server name; use a DNS name or an IP address", shown(name)))
         })?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(kvs_protocol::crypto::provider());
         let verifier = Verifier::new(trust(access)?, &provider);
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
         let builder = builder

@@ -53,8 +53,8 @@ impl RedisHelp {
     }
 
     fn add(&mut self, documents: &Reply) {
-        for pair in elements(Some(documents)).chunks_exact(2) {
-            let (name, document) = (text(Some(&pair[0])).to_uppercase().replace('|', " "), &pair[1]);
+        for [name, document] in elements(Some(documents)).as_chunks().0 {
+            let name = text(Some(name)).to_uppercase().replace('|', " ");
             let arguments = elements(document.field("arguments")).iter().map(Argument::of).collect();
             let (summary, group) = (text(document.field("summary")), text(document.field("group")));
             self.0.insert(name, Command { summary, group, arguments });

@@ -37,7 +37,7 @@ pub(crate) struct Changed<'a> {
 }
 
 /// The changed keys of a request. Most requests change only a few.
-pub(crate) type ChangedKeys<'a> = SmallVec<[Changed<'a>; 4]>;
+pub(crate) type ChangedKeys<'a> = SmallVec<Changed<'a>, 4>;
 
 /// The new content of a key or of a page; `None` removes it.
 pub(super) struct Version<T = Content> {

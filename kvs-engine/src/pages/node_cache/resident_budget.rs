@@ -36,7 +36,7 @@ impl ResidentBudget {
     #[inline]
     pub(crate) fn exchange(&self, old: usize, new: usize) -> bool {
         let exchanged = |used: usize| Some(used - old + new).filter(|used| *used <= self.limit_bytes);
-        self.permits(new) && self.used_bytes.fetch_update(Relaxed, Relaxed, exchanged).is_ok()
+        self.permits(new) && self.used_bytes.try_update(Relaxed, Relaxed, exchanged).is_ok()
     }
 
     pub(crate) fn release(&self, bytes: usize) {

@@ -2,8 +2,6 @@
 //!
 //! To add an engine, implement [`Fixture`](fixture::Fixture) and add a line at the end of this file.
 
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
-
 mod batches;
 mod clearing;
 pub(crate) mod collections;

@@ -1,6 +1,5 @@
 //! `Counting` is a real directory that records the reads and writes of its segments. It maps no file, so that each read
 //! of a record counts.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::io;
 use std::ops::Range;
