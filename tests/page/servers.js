@@ -92,7 +92,7 @@ class Servers {
 
   /** Waits until the server's /status meets a condition, and returns it. */
   async until(number, holds = (status) => status.state === "ready" && !status.replication?.notReady) {
-    for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; ) {
+    for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline;) {
       const status = await fetch(`${this.url(number)}status`).then(
         (response) => response.json(),
         () => undefined,
