@@ -61,8 +61,7 @@ save_dependencies() {
   rm -rf "$(dirname "$dependencies")"
   mkdir -p "$(dirname "$dependencies")"
   shopt -s nullglob
-  tar --create --format posix --file "$dependencies.new" --exclude '*kvs[-_]*' \
-    target/{,shuttle/}debug/{.fingerprint/*,build/*,deps/lib*,deps/*.d}
+  tar --create --format posix --file "$dependencies.new" --exclude '*kvs[-_]*' target/{,shuttle/}debug/build/*
   mv "$dependencies.new" "$dependencies"
 }
 

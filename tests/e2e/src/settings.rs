@@ -84,8 +84,8 @@ fn program(variable: &str, name: &str) -> Result<PathBuf, Failure> {
         return existing(repository().join(value), &advice);
     }
     let own = env::current_exe().map_err(Failure::io("finding this program"))?;
-    // The test program is at target/PROFILE/deps/stories-HASH.
-    let profile = own.ancestors().nth(2).unwrap_or(Path::new("."));
+    // The test program is at target/PROFILE/build/kvs-e2e/HASH/out/stories-HASH.
+    let profile = own.ancestors().nth(5).unwrap_or(Path::new("."));
     existing(profile.join(name), &advice)
 }
 

@@ -14,6 +14,8 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::thread;
 use std::time::Duration;
 
+use crate::programs::build_directory;
+
 /// The pause between two searches for a free permit.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Members often wait for a timer, so even one core has time for this many tests.
@@ -34,7 +36,7 @@ pub fn take_permit() {
 
 fn wait_for_permit() -> UnixDatagram {
     let mut build = DefaultHasher::new();
-    std::env::current_exe().unwrap().parent().hash(&mut build);
+    build_directory().hash(&mut build);
     let budget = format!("kvs-tests-{:x}", build.finish());
     let permits = thread::available_parallelism().map_or(1, usize::from).max(MIN_PERMITS);
 

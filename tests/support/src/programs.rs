@@ -6,10 +6,14 @@ use std::process::{Command, Stdio};
 
 /// The path of one of the project's programs: in the directory `KVS_PROGRAMS`, or else in the build of the running test.
 pub fn program(name: &str) -> PathBuf {
-    let built = || std::env::current_exe().unwrap().parent().unwrap().with_file_name(name);
-    let program = std::env::var_os("KVS_PROGRAMS").map_or_else(built, |directory| PathBuf::from(directory).join(name));
+    let program = std::env::var_os("KVS_PROGRAMS").map_or_else(build_directory, PathBuf::from).join(name);
     assert!(program.exists(), "{} is missing; build it first: cargo build -p {name}", program.display());
     program
+}
+
+/// The directory `target/PROFILE` of the running test, whose program is in `build/PACKAGE/HASH/out` there.
+pub(crate) fn build_directory() -> PathBuf {
+    std::env::current_exe().unwrap().ancestors().nth(5).unwrap().to_owned()
 }
 
 /// The path of a tool that `scripts/tools` installs.
