@@ -3,7 +3,8 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { RedisStore } = require("connect-redis");
+// The package has only an entry for `import`, which ignores NODE_PATH.
+const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
 const express = require("express");
 const session = require("express-session");
 const { createClient } = require("redis");

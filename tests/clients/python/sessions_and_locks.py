@@ -72,7 +72,9 @@ def flask_browser():
 def start_express(programs):
     (port,) = free_ports(1)
     variables = [f"REDIS_URL={os.environ['REDIS_URL']}", "SESSION_SECRET=test", f"NODE_PATH={NODE_MODULES}"]
-    example = programs.write("example.js", block("Express", "js") + "module.exports = { app, redis };")
+    example = programs.write("example.mjs", block("Express", "js") + "export { app, redis };")
+    # `import` ignores NODE_PATH.
+    example.with_name("node_modules").symlink_to(NODE_MODULES)
     programs.start("express", "env", *variables, "node", CLIENTS / "node/sessions_and_locks.js", example, port)
     url = f"http://{HOST}:{port}"
     eventually("Express serves", lambda: Browser(url).open("/read"))
