@@ -6,6 +6,7 @@
 //! directory. With `KVS_TORTURE=full`, the tests run a hundred times as many schedules. A failure prints its seed; to
 //! begin with that seed, set `SHUTTLE_RANDOM_SEED`.
 #![cfg(shuttle)]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 mod checkpoint;
 mod closing;
