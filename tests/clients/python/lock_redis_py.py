@@ -56,5 +56,6 @@ def main():
     assert client.getdel("job") == b"another worker"
 
 
-main()
-print(f"Lock of redis-py {redis.__version__}: all well")
+if __name__ == "__main__":
+    main()
+    print(f"Lock of redis-py {redis.__version__}: all well")
