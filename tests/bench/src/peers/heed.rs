@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use heed::types::Bytes;
-use heed::{Database, Env, EnvOpenOptions, RoTxn, RwTxn, WithTls};
+use heed::{CommitOrAbort, Database, Env, EnvOpenOptions, RoTxn, RwTxn, WithTls};
 
 use crate::Result;
 use crate::data::Data;
@@ -16,9 +16,10 @@ const MAP_BYTES: usize = 64 << 30;
 /// Maximum number of concurrent readers: enough for all threads of a figure.
 const READERS: u32 = 126;
 
+type Table<'a> = Database<'a, Bytes, Bytes>;
+
 struct Heed {
     environment: Env<WithTls>,
-    table: Database<Bytes, Bytes>,
 }
 
 /// Opens the store.
@@ -27,63 +28,62 @@ pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
     options.map_size(MAP_BYTES).max_readers(READERS);
     #[expect(unsafe_code, reason = "the mapped file is in this run's own directory, so no other process changes it")]
     let environment = unsafe { options.open(directory) }?;
-    let transaction = environment.read_txn()?;
-    let found = environment.open_database(&transaction, None)?;
-    transaction.commit()?;
-    let table = match found {
-        Some(table) => table,
-        None => {
-            let mut transaction = environment.write_txn()?;
-            let table = environment.create_database(&mut transaction, None)?;
-            transaction.commit()?;
-            table
-        }
-    };
-    Ok(Box::new(Heed { environment, table }))
+    Ok(Box::new(Heed { environment }))
 }
 
 impl Heed {
-    fn write(&self, change: impl FnOnce(&mut RwTxn<'_>) -> Result<()>) -> Result<()> {
+    /// The unnamed database. Its handle borrows the environment, so each write and each reader opens it.
+    fn table(&self) -> Result<Table<'_>> {
+        let transaction = self.environment.read_txn()?;
+        let opened = self.environment.open_databases_and_commit(transaction, |opener, transaction| {
+            opener.open_database(transaction, None).map(CommitOrAbort::<_, ()>::Commit)
+        })?;
+        Ok(opened.unwrap_commit().expect("the unnamed database always exists"))
+    }
+
+    fn write(&self, change: impl FnOnce(Table<'_>, &mut RwTxn<'_>) -> Result<()>) -> Result<()> {
+        let table = self.table()?;
         let mut transaction = self.environment.write_txn()?;
-        change(&mut transaction)?;
+        change(table, &mut transaction)?;
         Ok(transaction.commit()?)
     }
 }
 
 impl Peer for Heed {
     fn set_durable(&self, key: &[u8], value: &[u8]) -> Result<()> {
-        self.write(|transaction| Ok(self.table.put(transaction, key, value)?))
+        self.write(|table, transaction| Ok(table.put(transaction, key, value)?))
     }
 
     fn batch_durable(&self, data: &Data, indexes: &[u64], version: u64) -> Result<()> {
-        self.write(|transaction| {
+        self.write(|table, transaction| {
             for index in indexes {
-                self.table.put(transaction, &data.key(*index), data.value(*index, version))?;
+                table.put(transaction, &data.key(*index), data.value(*index, version))?;
             }
             Ok(())
         })
     }
 
     fn remove_durable(&self, data: &Data, indexes: Range<u64>) -> Result<()> {
-        self.write(|transaction| {
+        self.write(|table, transaction| {
             for index in indexes {
-                self.table.delete(transaction, &data.key(index))?;
+                table.delete(transaction, &data.key(index))?;
             }
             Ok(())
         })
     }
 
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()> {
-        self.write(|transaction| {
+        self.write(|table, transaction| {
             for index in indexes {
-                self.table.put(transaction, &data.key(index), data.value(index, 0))?;
+                table.put(transaction, &data.key(index), data.value(index, 0))?;
             }
             Ok(())
         })
     }
 
     fn reader(&self) -> Result<Box<dyn Reader + '_>> {
-        Ok(Box::new(HeedReader { transaction: self.environment.read_txn()?, table: self.table }))
+        let table = self.table()?;
+        Ok(Box::new(HeedReader { transaction: self.environment.read_txn()?, table }))
     }
 
     fn close(self: Box<Self>) -> Result<()> {
@@ -94,7 +94,7 @@ impl Peer for Heed {
 
 struct HeedReader<'a> {
     transaction: RoTxn<'a, WithTls>,
-    table: Database<Bytes, Bytes>,
+    table: Table<'a>,
 }
 
 impl Reader for HeedReader<'_> {
