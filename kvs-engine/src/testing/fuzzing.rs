@@ -25,7 +25,7 @@ pub fn line(sequence: u64, durable_sequence: u64, payload: &[u8]) -> Vec<u8> {
 #[must_use]
 pub fn canonical(payload: &[u8]) -> Option<Vec<u8>> {
     let write = |(key, value, expires_at, kind): &Written| {
-        record::encode(Write { key, value: value.as_deref(), expires_at: *expires_at, kind: *kind })
+        record::encode(Write { key, value: value.as_deref(), expires_at: *expires_at, kind: *kind, content: None })
     };
     Some(record::join(&writes(payload)?.iter().map(write).collect::<Vec<_>>()))
 }
