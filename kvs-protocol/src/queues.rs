@@ -7,6 +7,10 @@ pub const HOLD_INDEX: &[u8] = b"kvs:redeliver";
 /// The item of `redeliver` that turns off the default holds. A key with this name is written `db0=none`.
 pub const NO_DEFAULT_HOLDS: &str = "none";
 
+/// Words that a user of `redeliver` means as a switch. As the name of a queue, they would silently change nothing.
+const SWITCH_WORDS: [&str; 12] =
+    ["none", "off", "on", "false", "true", "no", "yes", "0", "1", "disabled", "enabled", "all"];
+
 const HELD_END: &[u8] = b"}:held";
 const ABANDONED_END: &[u8] = b"}:abandoned";
 
@@ -45,6 +49,18 @@ pub fn split_name(name: &str) -> Option<(u8, &str)> {
 #[must_use]
 pub fn stands_for(name: &str, key: &[u8]) -> bool {
     name.strip_suffix('*').map_or(key == name.as_bytes(), |prefix| key.starts_with(prefix.as_bytes()))
+}
+
+/// The problem and its solution, if an item of `redeliver` is a word such as `off` instead of a name.
+#[must_use]
+pub fn switch_problem(item: &str) -> Option<String> {
+    let is_switch = item != NO_DEFAULT_HOLDS && SWITCH_WORDS.iter().any(|word| item.eq_ignore_ascii_case(word));
+    is_switch.then(|| {
+        format!(
+            "takes names of queues, not '{item}'; write {NO_DEFAULT_HOLDS} to turn it off, or db0={item} for a queue \
+             with this name"
+        )
+    })
 }
 
 /// The warning for a cache of these databases and prefixes, if it can evict keys without an expiry beside a queue that

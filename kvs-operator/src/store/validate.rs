@@ -59,6 +59,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     }
     checks.shards(store, &config);
     checks.limits(&config);
+    checks.redeliver(&spec);
     checks.resources("spec.resources", spec.resources.as_ref());
     checks.resources("spec.jobResources", spec.job_resources.as_ref());
     let image = spec.image.clone().unwrap_or_else(|| settings.server_image.clone());
@@ -154,6 +155,14 @@ mod tests {
         assert_eq!(invalid_fields("{replicas: 3, engine: sled}"), ["spec.replicas"]);
         let fields = invalid_fields("{replicas: 3, engineConfig: {syncPolicy: {mode: os}}}");
         assert_eq!(fields, ["spec.engineConfig.syncPolicy"]);
+    }
+
+    #[test]
+    fn a_switch_in_redeliver_is_refused_before_it_reaches_a_server() {
+        for word in ["off", "None", "FALSE"] {
+            assert_eq!(invalid_fields(&format!("{{redeliver: [jobs, '{word}']}}")), ["spec.redeliver"]);
+        }
+        validate(&store("{redeliver: [none, db0=off]}"), &settings()).unwrap();
     }
 
     #[test]

@@ -4,15 +4,12 @@ use std::collections::BTreeSet;
 
 use kvs_protocol::config::MemberList;
 use kvs_protocol::limits::DATABASES;
-use kvs_protocol::queues::{NO_DEFAULT_HOLDS, split_name, stands_for};
+use kvs_protocol::queues::{NO_DEFAULT_HOLDS, split_name, stands_for, switch_problem};
 use kvs_protocol::secrets::shown;
 
 /// Each queue costs a read in every second, and a series in Prometheus.
 const MAX_QUEUES: usize = 64;
 const MAX_KEY_CHARS: usize = 256;
-/// Words that a user of `redeliver` means as a switch. As the name of a queue, they would silently change nothing.
-const SWITCH_WORDS: [&str; 12] =
-    ["none", "off", "on", "false", "true", "no", "yes", "0", "1", "disabled", "enabled", "all"];
 
 /// The database and the key of each queue.
 pub(crate) type Queues = BTreeSet<(u8, String)>;
@@ -31,14 +28,10 @@ pub(crate) fn parse(list: Option<&MemberList>) -> Result<Queues, String> {
 
 /// Like [`parse`], for `redeliver`. A prefix keeps its `*`.
 pub(crate) fn parse_redeliver(list: Option<&MemberList>, has_shards: bool) -> Result<Queues, String> {
-    let named = || items(list).filter(|item| *item != NO_DEFAULT_HOLDS);
-    if let Some(word) = named().find(|item| SWITCH_WORDS.iter().any(|word| item.eq_ignore_ascii_case(word))) {
-        return Err(format!(
-            "redeliver takes names of queues, not '{word}'; write {NO_DEFAULT_HOLDS} to turn it off, or db0={word} for \
-             a queue with this name"
-        ));
+    if let Some(problem) = items(list).find_map(switch_problem) {
+        return Err(format!("redeliver {problem}"));
     }
-    let names = parse_names("redeliver", named())?;
+    let names = parse_names("redeliver", items(list).filter(|item| *item != NO_DEFAULT_HOLDS))?;
     if has_shards && !names.is_empty() {
         return Err(
             "redeliver does not work in a store with shards; remove it, or give the jobs their own store".into()

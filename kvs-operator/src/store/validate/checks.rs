@@ -10,6 +10,7 @@ use kube::api::ObjectMeta;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::limits::{DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES, max_frame_bytes};
 use kvs_protocol::names::{EngineName, SyncMode};
+use kvs_protocol::queues::switch_problem;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde_json::Value;
 
@@ -72,6 +73,12 @@ impl Checks {
         }
         if matches!(limits.idle_deadline_ms, Some(1..100)) {
             self.add("spec.limits.idleDeadlineMs", "must be at least 100, or 0 for no limit");
+        }
+    }
+
+    pub(super) fn redeliver(&mut self, spec: &KvsStoreSpec) {
+        for problem in spec.redeliver.iter().flatten().filter_map(|item| switch_problem(item)) {
+            self.add("spec.redeliver", problem);
         }
     }
 
