@@ -85,8 +85,8 @@ pub const FIELDS: &[Field] = &[
         "an eighth of the memory limit, in a group a sixteenth; 16 to 64 MiB",
         "maximum size of the changes and messages of one Redis command, transaction or script, 1048576 to 134217728 bytes",
     ).within(1 << 20, 128 << 20),
-    fixed("maxScriptMs", "MS", "5000", "maximum time of a script, 100 to 60000 milliseconds; other writes wait meanwhile").within(100, 60_000),
-    fixed("journals", "BOOL", "true", "false makes busy collections log whole pages and long strings whole values, which is slower, but keeps the data in an older format"),
+    fixed("maxScriptMs", "MS", "5000", "maximum time of a script, 100 to 60000 milliseconds; reads and writes of other clients may wait meanwhile").within(100, 60_000),
+    fixed("journals", "BOOL", "true", "false makes busy collections log whole pages and long strings whole values, which is slower"),
     fixed(
         "store",
         "NAMESPACE/NAME",
