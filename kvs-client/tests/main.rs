@@ -40,4 +40,5 @@ mod transfer;
 mod tutorial;
 mod typed;
 mod under_the_hood;
+mod upgrade_steps;
 mod watch;

@@ -23,4 +23,5 @@ mod secrecy;
 mod shards;
 mod status;
 mod support;
+mod upgrade_steps;
 mod volumes;

@@ -16,7 +16,7 @@ use kvs_protocol::release::OLDEST_RELEASE;
 use serde_json::json;
 
 /// The stores of the previous release, each with the StatefulSet that its operator builds.
-fn released() -> Vec<(KvsStore, StatefulSet)> {
+pub(crate) fn released() -> Vec<(KvsStore, StatefulSet)> {
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{OLDEST_RELEASE}"));
     let read = |directory: PathBuf| {
         let text = |file| fs::read_to_string(directory.join(file)).unwrap();

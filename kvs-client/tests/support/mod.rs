@@ -94,6 +94,13 @@ pub fn client<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Comman
     command
 }
 
+/// The client of the previous release, which `tests/bin/previous client` builds.
+pub fn previous_client() -> Command {
+    clean_command(
+        std::env::var_os("KVS_CLIENT_PREVIOUS").expect("KVS_CLIENT_PREVIOUS is set; see tests/fixtures/previous"),
+    )
+}
+
 /// Runs a command and waits for it to exit.
 pub fn run(command: &mut Command) -> Outcome {
     let output = command.output().unwrap();

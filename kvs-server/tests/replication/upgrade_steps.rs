@@ -2,6 +2,7 @@
 //! also leaves out the steps, to show that they are needed.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use kvs_testing::clean_command;
 use kvs_testing::resp::Reply::{Array, Number};
 use kvs_testing::resp::{Client, bulk, ok};
 
@@ -71,6 +72,18 @@ fn each_refused_setting_is_named_until_its_step_is_taken_during_an_upgrade() {
     write_token("");
     members.start_all();
     assert_eq!(ask(&members, "GET session"), bulk("ann"));
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_named_store_stays_open_to_the_network_with_its_step_during_an_upgrade() {
+    let accepts = |program, step: &[&str]| {
+        let settings = ["config", "print", "--addr=0.0.0.0:4000", "--store=shop/orders"];
+        output(clean_command(program).args(settings).args(step)).0 == Some(0)
+    };
+    assert!(accepts(previous_program(), &[]));
+    assert!(!accepts(server_program(), &[]));
+    assert!(accepts(server_program(), &["--allow-unauthenticated"]));
 }
 
 #[test]
