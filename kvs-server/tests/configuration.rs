@@ -306,6 +306,28 @@ fn an_empty_environment_variable_turns_no_protection_off() {
 }
 
 #[test]
+fn a_mistyped_environment_variable_turns_no_protection_off() {
+    // A server that passes the check exits because of its directory.
+    let error = |name: &str, flags: &[&str]| {
+        output(command().args(["--data-dir", "/dev/null/data"]).args(flags).env(name, "a-secret")).2
+    };
+    for (typed, meant) in [
+        ("KVS_ALOW_FLUSH", "KVS_ALLOW_FLUSH"),
+        ("KVS_AUTH_TOKEN", "KVS_AUTH_TOKENS"),
+        ("kvs_tls_client_ca", "KVS_TLS_CLIENT_CA"),
+    ] {
+        let error = error(typed, &[]);
+        assert_names(&error, &[typed, meant]);
+        assert!(!error.contains("a-secret"), "{error}");
+    }
+
+    assert_names(&error("KVS_ALOW_FLUSH", &["--allow-flush=false"]), &["/dev/null/data"]);
+    for of_the_client in ["KVS_TLS_CA", "KVS_TOKEN_FILE"] {
+        assert_names(&error(of_the_client, &[]), &["/dev/null/data"]);
+    }
+}
+
+#[test]
 fn the_document_lists_every_setting_with_its_default_and_reloadability() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
     let document = std::fs::read_to_string(&path).unwrap();

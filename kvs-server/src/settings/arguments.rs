@@ -126,7 +126,7 @@ impl Arguments {
         })
     }
 
-    /// Refuses an empty environment variable that would leave a server without a protection.
+    /// Refuses an empty or mistyped environment variable that would leave a server without a protection.
     pub(crate) fn check_variables(&self) -> Result<(), ServerError> {
         protections::check_variables(&self.apply_to(&self.read_file()?)).map_err(ServerError::Configuration)
     }
