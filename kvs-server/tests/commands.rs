@@ -313,7 +313,7 @@ fn a_stopped_member_is_verified_and_gets_the_advice_for_members() {
     assert!(out.starts_with("sound: "), "{out}");
 
     let (code, _, err) = run(here.path(), &["restore", "--from", "b"]);
-    assert!(code == Some(2) && err.contains("stop all members"), "{err}");
+    assert!(code == Some(2) && err.contains("stop all members") && err.contains("--replace"), "{err}");
     for (file, text) in [("00000001.log", "marker"), ("raft/log/00000001.log", "marker"), ("raft/member.json", "node")]
     {
         let path = here.path().join("kvs").join(file);

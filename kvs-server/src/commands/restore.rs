@@ -183,8 +183,8 @@ impl Restore {
             located.path
         } else {
             located.refuse_member(
-                "nothing was restored; stop all members and empty their data directories, restore into one of them, and \
-                 start all members",
+                "nothing was restored; stop all members, restore into one of them with --replace, empty the data \
+                 directories of the others, and start all members",
             )?;
             require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?
         };
@@ -302,7 +302,8 @@ impl Restore {
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
             self.repeat_choice(to);
             let text = format!(
-                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
+                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the \
+                 data of the backup, add --replace, or restore it into another directory",
                 if newest { "a" } else { "this" }
             );
             return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
