@@ -14,9 +14,10 @@ mkdir -p "$directory/target/quick-images"
 ln --symbolic "$pages/charts" "$directory/charts"
 ln --symbolic "$pages/bin" "$directory/target/quick-images/bin"
 step "Kubernetes in README.md" on_cluster "$(block "$pages/README.md" sh "" 2)
-  kubectl exec orders-2 -- kvs-client get hello | grep -x world
+  kvs-client --store default/orders get hello | grep -x world
   helm uninstall kvs-operator --namespace kvs-system --wait"
 step "Kubernetes in docs/install.md" on_cluster "$(block "$install" sh "## Kubernetes")
+  $(grep -o 'kubectl exec [^`]*' "$install") | grep -x world
   kubectl kvs doctor quickstart
   helm uninstall kvs-operator --namespace kvs-system --wait"
 step "plain manifests" on_cluster "
