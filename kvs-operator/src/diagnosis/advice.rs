@@ -18,7 +18,8 @@ pub(super) fn for_store(message: &TerminationMessage) -> String {
     }
     let mut clauses = text.split("; ");
     let facts = clauses.next().unwrap_or_default();
-    let (dropped, kept): (Vec<&str>, Vec<&str>) = clauses.partition(|clause| clause.contains(" --"));
+    let has_flag_of_server = |clause: &&str| clause.contains(" --") && !clause.contains("kubectl ");
+    let (dropped, kept): (Vec<&str>, Vec<&str>) = clauses.partition(has_flag_of_server);
     let advice = (!dropped.is_empty()).then(|| advice(message));
     [facts].into_iter().chain(kept).chain(advice.as_deref()).collect::<Vec<_>>().join("; ")
 }
@@ -88,5 +89,12 @@ mod tests {
         }
         let plain = TerminationMessage::parse("poisoned: fsync failed; check the disk").unwrap();
         assert_eq!(for_store(&plain), plain.text);
+    }
+
+    #[test]
+    fn a_command_of_kubectl_stays_with_its_flags() {
+        let line = "failure: /d is empty; run kubectl kvs restore --in-place; or start empty";
+        let message = TerminationMessage::parse(line).unwrap();
+        assert_eq!(for_store(&message), message.text);
     }
 }
