@@ -50,6 +50,8 @@ pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocati
         "gs" => google(
             configure(GoogleCloudStorageBuilder::new(), "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
                 .with_bucket_name(name)
+                // Such a request goes to the JSON API, which a proxy or a service with the XML API may lack.
+                .with_disable_bulk_delete(true)
                 .with_http_connector(transport)
                 .with_retry(retry),
         ),
