@@ -591,8 +591,8 @@ fn jobs_that_0_8_0_has_held_return_to_their_places() {
         r#"{"key":"schedule","type":"zset","elements":[["later","1.5"]]}"#,
     ];
     until_slowly("the jobs have returned", || {
-        let content = content(&server);
-        returned.iter().all(|line| content.iter().any(|found| found == line)).then_some(())
+        let exported = server.print("export --accept-loss writes");
+        returned.iter().all(|line| exported.lines().any(|found| found == *line)).then_some(())
     });
 }
 

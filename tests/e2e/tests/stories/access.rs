@@ -11,7 +11,7 @@ use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::terminal::Terminal;
 use kvs_e2e::{Failure, NotYet, until};
 use kvs_protocol::config::CLIENT_PORT;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, KeyUsagePurpose};
 use serde_json::json;
 
 use super::incidents::wait_until_degraded;
@@ -180,10 +180,13 @@ pub(super) fn issue(store: &str, namespace: &str) -> Result<(String, String, Str
     // Give the CA a distinct name. OpenSSL treats a certificate as self-signed if its subject and issuer names are
     // equal.
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this test");
+    // Python checks certificates strictly: it needs this usage, and the identifier of the CA's key below.
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;
-    let params =
+    let mut params =
         CertificateParams::new(["", "-s1"].map(|shard| format!("{store}{shard}.{namespace}.svc"))).map_err(failed)?;
+    params.use_authority_key_identifier_extension = true;
     let certificate = params.signed_by(&key, &ca).map_err(failed)?;
     Ok((ca.pem(), certificate.pem(), key.serialize_pem()))
 }

@@ -298,7 +298,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
         ("NODE", LOST_NODE),
     ])?;
     let mut take = |word: &str| commands.extract_if(.., |line| line.contains(word)).collect::<Vec<_>>();
-    let forwards = take(" port-forward ");
+    let endless = [take(" port-forward "), take(" --watch"), take(" MONITOR")].concat();
     let after_a_crash = take(" --previous");
     let disruptive = [take(" delete "), take(" hibernate ")].concat();
 
@@ -306,8 +306,8 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
     for line in commands {
         terminal.run(&line).await?;
     }
-    for line in forwards {
-        // Let kubectl choose a free local port. It prints a line when it listens, and runs until it is killed.
+    for line in endless {
+        // Each prints a line when it works, and runs until it is killed. Let kubectl choose a free local port.
         terminal.command(&format!("exec {}", line.replace(" 4000", " :4000"))).start()?.next_line().await?;
     }
     server.kill()?;

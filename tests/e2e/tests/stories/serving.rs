@@ -62,9 +62,13 @@ async fn through_its_own_port_forward(store: &Store) -> TestResult {
 }
 
 async fn through_kubectl_port_forward(store: &Store) -> TestResult {
+    let secret = format!("secret/{}-token", store.name);
+    let token =
+        store.namespace.kubectl(["get", &secret, "--template={{.data.token | base64decode}}"]).succeed().await?;
+
     let forward = PortForward::start(&store.namespace, &format!("service/{}", store.name), CLIENT_PORT).await?;
-    let address = forward.address.to_string();
-    check_commands(|arguments| store.namespace.cluster.kvs_client().args(["--addr", &address]).args(arguments)).await
+    let url = format!("redis://:{token}@{}", forward.address);
+    check_commands(|arguments| store.namespace.cluster.kvs_client().env_var("KVS_ADDR", &url).args(arguments)).await
 }
 
 /// Checks the output and the exit codes of set, get and rm.
