@@ -14,10 +14,12 @@ const OWN_KEYS: &str = "SET session ann EX 900\nSET user/1 bob\nHSET cart book 2
 const OTHER_KEYS: &str = "SET visits 7\nRPUSH mail job\nSELECT 1\nSET report done";
 const OTHER_COLLECTION: &str = "RPUSH mail job";
 
-const FILES: [(&str, &str); 3] = [
+const FILES: [(&str, &str); 5] = [
     ("greeting", "hello"),
     ("sessions.csv", "key,value,ttl\nlogin,ann,900\n"),
     ("databases.csv", "key,value,db\nlogin,ann,3\n"),
+    ("seconds.jsonl", r#"{"key": "login", "value": "ann", "expiresAtMs": 4102444800}"#),
+    ("milliseconds.jsonl", r#"{"key": "login", "value": "ann", "expiresAtMs": 4102444800000}"#),
 ];
 
 /// What a script can see of a command.
@@ -84,4 +86,22 @@ fn a_copy_between_servers_has_its_former_keys_with_its_step_during_an_upgrade() 
 #[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn a_value_comes_from_a_file_with_its_step_during_an_upgrade() {
     assert_step("set page @greeting", "set page --file greeting", OTHER_KEYS);
+}
+
+/// These commands succeeded without doing anything, so their step does what they were meant to do.
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_mistake_is_refused_until_its_step_is_taken_during_an_upgrade() {
+    for (mistake, corrected) in [
+        ("clear --yes --prefix user/*", "clear --yes --prefix user/"),
+        ("import seconds.jsonl", "import milliseconds.jsonl"),
+    ] {
+        let former = effect(previous_client(), mistake, OTHER_KEYS);
+        let [refused, meant] = [mistake, corrected].map(|line| effect(client::<&str>([]), line, OTHER_KEYS));
+
+        assert_eq!([former.code, meant.code], [Some(0); 2], "{mistake}");
+        assert_ne!(refused.code, Some(0), "{mistake}");
+        assert_eq!(refused.keys, former.keys, "{mistake}");
+        assert_ne!(meant.keys, former.keys, "{corrected}");
+    }
 }

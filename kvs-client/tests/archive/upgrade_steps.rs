@@ -59,3 +59,24 @@ fn a_restore_undoes_later_writes_with_its_step_during_an_upgrade() {
         assert_eq!((outcome.code, server.print("get cart").as_str()), (Some(code), value), "{outcome:?}");
     }
 }
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_time_from_a_log_is_read_with_its_step_during_an_upgrade() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    server.succeed("set cart book");
+    scene.wait_until_archived();
+
+    let history = "history cart --from TARGET --values --since";
+    let current = || scene.command(&format!("kvs-client {history}"));
+    for (mut command, time, lists_the_change) in [
+        (scene.previous_command(history), "2020/01/05 14:30:00", true),
+        (current(), "2020/01/05 14:30:00", false),
+        (current(), "2020-01-05 14:30:00", true),
+    ] {
+        let outcome = run(command.arg(time));
+        assert_eq!(outcome.text().contains("book"), lists_the_change, "{outcome:?}");
+    }
+}

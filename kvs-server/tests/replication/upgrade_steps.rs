@@ -88,6 +88,19 @@ fn a_named_store_stays_open_to_the_network_with_its_step_during_an_upgrade() {
 
 #[test]
 #[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_mistyped_protection_is_refused_until_its_step_is_taken_during_an_upgrade() {
+    // A server that accepts its settings exits because of its directory.
+    let accepts = |program, name| {
+        let (_, _, log) = output(clean_command(program).arg("--data-dir=/dev/null/data").env(name, "false"));
+        log.contains("/dev/null/data")
+    };
+    assert!(accepts(previous_program(), "KVS_ALOW_FLUSH"));
+    assert!(!accepts(server_program(), "KVS_ALOW_FLUSH"));
+    assert!(accepts(server_program(), "KVS_ALLOW_FLUSH"));
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn a_list_that_looks_like_a_queue_stays_unheld_with_its_step_during_an_upgrade() {
     for (step, holds) in [(&["--redeliver=none"][..], 0), (&[], 1)] {
         let mut members = previous_store(MEMBERS, &[]);
