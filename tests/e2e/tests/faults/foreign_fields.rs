@@ -67,7 +67,8 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
     let set = read(&api(fixture, "StatefulSet")).await?;
     let pod = &set["spec"]["template"]["spec"];
     let server = &pod["containers"][0];
-    let remaining = [&server["env"], &server["volumeMounts"][2], &pod["imagePullSecrets"], &pod["volumes"][1]];
+    assert_eq!(server["env"][0]["name"], "KVS_HAS_DATA");
+    let remaining = [&server["env"][1], &server["volumeMounts"][2], &pod["imagePullSecrets"], &pod["volumes"][1]];
     assert!(
         remaining.iter().all(|remaining| remaining.is_null()),
         "fields that the spec no longer needs must be removed: {remaining:?}"
@@ -79,8 +80,9 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
         wait_until_accepted(fixture).await?;
     }
 
-    let duplicate =
-        "{podTemplate: {spec: {containers: [{name: kvs-server, env: [{name: A, value: a}, {name: A, value: b}]}]}}}";
+    // The server's own variables are merged by name, so only those of a sidecar reach the API server twice.
+    let duplicate = "{podTemplate: {spec: {containers: [\
+        {name: sidecar, image: sidecar, env: [{name: A, value: a}, {name: A, value: b}]}]}}}";
     fixture.store.apply(duplicate).await?;
     until("the condition has the API server's error about duplicate entries", LIMIT, async || {
         let accepted = condition(&fixture.store.read().await?, "SpecAccepted");
