@@ -143,5 +143,7 @@ evictionHard: {memory.available: 100Mi}
 	return start(node.Layout, node.NodeNetns(), node.NodeName()+"-kubelet", node.Tool("kubelet"),
 		"--config="+config, "--kubeconfig="+pki(node.NodeName()+".kubeconfig"),
 		"--hostname-override="+node.NodeName(), "--node-ip="+node.Address(),
+		// A container that is about to start counts as dead, and must not displace the log of the previous run.
+		"--maximum-dead-containers-per-container=2",
 		"--root-dir="+filepath.Join(node.NodeData(), "kubelet"))
 }
