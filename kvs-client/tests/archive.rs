@@ -581,6 +581,11 @@ fn an_archive_with_a_restore_and_a_hand_over_by_0_9_0_is_restored() {
 }
 
 #[test]
+fn an_archive_with_a_restore_and_a_hand_over_by_0_10_0_is_restored() {
+    assert_released_archive_is_restored("release-428a19c0");
+}
+
+#[test]
 #[ignore = "slow; make test-long SUITE=slow runs it"]
 fn jobs_that_0_8_0_has_held_return_to_their_places() {
     let scene = Scene::new(None);

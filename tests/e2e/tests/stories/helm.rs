@@ -25,7 +25,7 @@ const HELM_LIMIT: Duration = Duration::from_secs(170);
 /// The time limit for deleting the CRDs with all stores.
 const DELETION_LIMIT: Duration = Duration::from_secs(120);
 /// The chart before the upgrade.
-const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.9.0.tgz";
+const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.10.0.tgz";
 
 /// Runs `upgrade_roll_back_and_adopt` with Helm 3.
 pub(super) async fn with_helm_3(namespace: Namespace) -> TestResult {

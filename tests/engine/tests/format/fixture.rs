@@ -211,13 +211,16 @@ fn write_field_times() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
-/// Like [`write_field_times`], with a paged string that expires, and a sparse one whose parts need a node.
+/// Like [`write_field_times`], with paged strings: a long one and a short one that expire, and a sparse one whose parts
+/// need a node.
 pub(crate) fn write_paged_strings() -> (MemoryStorage, Contents) {
     let (disk, mut contents) = write_field_times();
     let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
-    let session = paged_strings::text(9_000);
-    paged_strings::set_paged(&store, "paged session", &session);
-    contents.insert(b"paged session".into(), Held { expires_at: Some(EXPIRES_AT), ..Held::new(&session) });
+    for (key, length) in [("paged session", 9_000), ("short paged session", 600)] {
+        let session = paged_strings::text(length);
+        paged_strings::set_paged(&store, key, &session);
+        contents.insert(key.into(), Held { expires_at: Some(EXPIRES_AT), ..Held::new(&session) });
+    }
 
     let mut bitmap = vec![0; 160_001];
     for offset in [160_000, 4_096, 7] {

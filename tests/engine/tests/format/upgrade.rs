@@ -39,6 +39,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("release-877e1ac8", 10),
     ("format-11", 11),
     ("release-cd639b1b", 11),
+    ("release-428a19c0", 11),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
