@@ -12,7 +12,7 @@ mod messages;
 mod model;
 mod some_keys;
 mod two_archivers;
-mod upgrade_steps;
+mod upgrades;
 
 use std::fs;
 use std::net::SocketAddr;

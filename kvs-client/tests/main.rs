@@ -40,5 +40,4 @@ mod transfer;
 mod tutorial;
 mod typed;
 mod under_the_hood;
-mod upgrade_steps;
 mod watch;

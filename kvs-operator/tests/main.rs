@@ -23,5 +23,4 @@ mod secrecy;
 mod shards;
 mod status;
 mod support;
-mod upgrade_steps;
 mod volumes;

@@ -42,5 +42,4 @@ mod stores;
 mod teams;
 mod transcripts;
 mod transfers;
-mod upgrade_steps;
 mod upgrades;

@@ -28,11 +28,17 @@ struct Store {
 impl Store {
     /// Starts a group, or one server without replication.
     fn start(count: usize, engine: &'static str) -> Self {
+        let members = Self::members(count, engine);
+        members.start_all();
+        Self::with_data(follower(&members), members)
+    }
+
+    /// The servers with the tokens of the teams, before their start.
+    fn members(count: usize, engine: &'static str) -> Members {
         let arguments = ["--auth-tokens", "tokens", "--engine", engine, "--redeliver", "shop:jobs,mail:jobs"];
         let members = store_of(count, &arguments);
         write_tokens(&members, SHOP_RULES);
-        members.start_all();
-        Self::with_data(follower(&members), members)
+        members
     }
 
     fn with_data(member: usize, members: Members) -> Self {
@@ -327,34 +333,16 @@ fn the_cursors_of_an_engine_with_sorted_keys_name_no_other_key() {
 
 #[test]
 #[ignore = "slow; make test-long SUITE=upgrades runs it"]
-fn an_old_leader_refuses_what_it_can_not_limit_during_an_upgrade() {
-    let mut members = store_of(MEMBERS, &["--auth-tokens", "tokens"]);
-    write_token_file(&members, &format!("tokens: [{{name: admin, role: write, token: {ADMIN}}}]"));
+fn a_team_reaches_nothing_of_another_team_during_an_upgrade() {
+    let mut members = Store::members(MEMBERS, "kvs");
     members.program = previous_program();
     members.start_all();
     members.wait_until_whole();
 
     let upgraded = follower(&members);
     members.take(upgraded).stop();
-    write_tokens(&members, SHOP_RULES);
     members.program = server_program();
     members.start_one(upgraded);
     members.wait_until_whole();
-
-    let store = Store::with_data(upgraded, members);
-    let mut shop = store.connect(SHOP);
-    assert_eq!([shop.run("HSET shop:user name ann"), shop.run("GET shop:cart")], [Number(1), bulk("mine")]);
-    for line in [&format!("{CALL} GETDEL mail:secret"), "SORT shop:names BY nosort GET mail:* STORE shop:copy"] {
-        // The upgraded member may have become the leader.
-        let reply = text(shop.run(line));
-        assert!(reply.contains("TRYAGAIN") || reply.contains("NOPERM"), "{line}: {reply}");
-    }
-    for line in ["KEYS *", "SCAN 0 COUNT 100", "RANDOMKEY"] {
-        let replies = in_each_way(&mut shop, line);
-        assert!(!replies.concat().contains("mail:"), "{line}: {replies:?}");
-    }
-
-    let mut monitor = store.connect(ADMIN);
-    assert_eq!(monitor.run("MONITOR"), ok());
-    assert!(text(monitor.reply().unwrap()).contains("KVS.MISSING"));
+    assert_all(&Store::with_data(upgraded, members));
 }
