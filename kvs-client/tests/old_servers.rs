@@ -20,9 +20,9 @@ fn an_old_server_gets_only_the_request_for_its_version() {
         "restore --from monday --key a --yes",
         "hand-over --to west --yes",
     ] {
-        let (addr, requests) = fake::respond_to_lines(|_| Some(fake::server_info("0.8.0")));
+        let (addr, requests) = fake::respond_to_lines(|_| Some(fake::server_info("0.9.0")));
         let outcome = run(client(line.split(' ')).args(["--addr", &addr.to_string()]).current_dir(&directory));
-        outcome.assert_fails_naming(6, &["runs 0.8.0", "0.9.0 or newer", "versions.md#older-stores"]);
+        outcome.assert_fails_naming(6, &["runs 0.9.0", "0.10.0 or newer", "versions.md#older-stores"]);
         assert_eq!(Vec::from_iter(requests.try_iter()), [fake::VERSION_REQUEST], "{line}");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 2, "{line}");
     }
@@ -30,7 +30,7 @@ fn an_old_server_gets_only_the_request_for_its_version() {
 
 #[test]
 fn versions_compare_as_numbers() {
-    for (version, code) in [("0.2.0", 6), ("0.8.10", 6), ("0.9.0", 0), ("0.10.0", 0), ("1.0.0", 0), ("nine", 3)] {
+    for (version, code) in [("0.2.0", 6), ("0.9.10", 6), ("0.10.0", 0), ("0.11.0", 0), ("1.0.0", 0), ("nine", 3)] {
         let (addr, _requests) = fake::respond_to_lines(move |line| {
             Some(if line == fake::VERSION_REQUEST { fake::server_info(version) } else { r#"{"ok":null}"# })
         });
@@ -45,10 +45,10 @@ fn one_old_shard_refuses_the_whole_import() {
     let shards = Shards::new(2);
     let mut servers = shards.start_all(directory.path(), "shard");
     servers.remove(1).kill();
-    fake::respond_at(shards.clients[1], |_| Some(fake::server_info("0.8.0")));
+    fake::respond_at(shards.clients[1], |_| Some(fake::server_info("0.9.0")));
 
     // The key `b` belongs to shard 0.
     let outcome = with_input(&servers[0], &["import", "-"], b"key,value\nb,1\n");
-    outcome.assert_fails_naming(6, &[&format!("{} runs 0.8.0", shards.clients[1])]);
+    outcome.assert_fails_naming(6, &[&format!("{} runs 0.9.0", shards.clients[1])]);
     servers[0].run(["exists", "b"]).assert_exits(1, "false\n");
 }

@@ -4,6 +4,7 @@
 use kube::runtime::watcher::Event;
 use serde_json::{Value, from_value, json};
 
+use crate::old_template::GROUP;
 use crate::reconcile::{Fixture, PODS, SET, STORE, condition};
 
 const CONFIG: &str = "/api/v1/namespaces/shop/configmaps/orders-config";
@@ -19,19 +20,19 @@ impl Fixture {
         self.server.get(&format!("{PODS}/orders-0")).unwrap()
     }
 
-    /// A ready store with the objects that the operator 0.9.0 builds.
+    /// A ready store with the objects that the operator 0.10.0 builds.
     async fn of_previous_release() -> Self {
         let released = |text| serde_yaml::from_str::<Value>(text).unwrap();
-        let mut set = released(include_str!("released/0.9.0/three-members/stateful-set.yaml"));
+        let mut set = released(include_str!("released/0.10.0/three-members/stateful-set.yaml"));
         set["metadata"]["uid"] = json!(SET);
 
         let fixture = Self::ready("{replicas: 3}").await;
         fixture.server.put(SET, set);
-        fixture.server.put(CONFIG, released(include_str!("released/0.9.0/three-members/config-map.yaml")));
+        fixture.server.put(CONFIG, released(include_str!("released/0.10.0/three-members/config-map.yaml")));
         fixture.start_pods();
         // The tag in the fixture names no real release.
         for ordinal in 0..3 {
-            let image = json!("kvs-server:0.9.0");
+            let image = json!("kvs-server:0.10.0");
             fixture
                 .server
                 .edit(&format!("{PODS}/orders-{ordinal}"), |pod| pod["spec"]["containers"][0]["image"] = image);
@@ -52,7 +53,8 @@ async fn an_upgrade_from_the_previous_operator_writes_no_template_and_no_configu
 
 #[tokio::test]
 async fn a_pod_reads_the_configuration_of_its_own_template() {
-    for fixture in [Fixture::ready("{replicas: 3}").await, Fixture::of_previous_release().await] {
+    for fixture in [Fixture::ready("{replicas: 3}").await, Fixture::with_old_template(GROUP, "0.10.0").await] {
+        fixture.reconcile().await.unwrap();
         let old_pod = fixture.first_pod();
         let before = fixture.config_of(&old_pod);
 

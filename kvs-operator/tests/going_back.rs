@@ -111,7 +111,7 @@ impl World {
 
 #[tokio::test]
 async fn the_archiver_of_the_previous_release_restarts_only_when_the_user_changes_it() {
-    let released: Value = serde_yaml::from_str(include_str!("released/archiver-0.9.0.yaml")).unwrap();
+    let released: Value = serde_yaml::from_str(include_str!("released/archiver-0.10.0.yaml")).unwrap();
     let world = World::new(&released["spec"].to_string());
     let template = &released["archiver"]["spec"]["template"];
     world.server.put(ARCHIVER, released["archiver"].clone());

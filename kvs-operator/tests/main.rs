@@ -13,6 +13,7 @@ mod going_back;
 mod golden;
 mod group;
 mod old_release;
+mod old_template;
 mod pods;
 mod previous;
 mod reconcile;

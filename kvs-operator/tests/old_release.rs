@@ -15,7 +15,7 @@ use crate::support::{settings, stateful_set, store_with, valid};
 
 const CONFIG: &str = "/api/v1/namespaces/shop/configmaps/orders-config";
 const ARCHIVER: &str = "/apis/apps/v1/namespaces/shop/deployments/orders-archiver";
-const OLD_IMAGE: &str = "kvs-server:0.8.0";
+const OLD_IMAGE: &str = "kvs-server:0.9.0";
 
 struct OldStore {
     server: Arc<ApiServer>,
@@ -101,7 +101,7 @@ async fn a_change_of_an_old_group_is_reported_and_waits_for_a_hibernation() {
         store.change(field, value);
         assert_eq!((store.template().await, store.server.get(CONFIG), store.pods()), before, "{field}");
         let degraded = condition(&store.server, STORE, "Degraded").to_string();
-        let parts = ["ImageTooOld", "0.8.0", "kubectl kvs hibernate orders", "versions.md#older-stores"];
+        let parts = ["ImageTooOld", "0.9.0", "kubectl kvs hibernate orders", "versions.md#older-stores"];
         assert!(parts.iter().all(|part| degraded.contains(part)), "{degraded}");
 
         store.change("desiredState", json!("Hibernated"));
@@ -172,13 +172,13 @@ async fn the_archiver_of_an_old_group_keeps_its_template_until_the_user_changes_
 #[test]
 fn the_version_comes_from_the_members_or_else_from_the_tag() {
     for (tag, reported, is_kept) in [
-        ("0.8.0", None, true),
-        ("v0.8.12-arm64", None, true),
-        ("0.9.0-arm64", None, false),
-        ("0.10.0", None, false),
+        ("0.9.0", None, true),
+        ("v0.9.12-arm64", None, true),
+        ("0.10.0-arm64", None, false),
+        ("0.11.0", None, false),
         ("latest", None, false),
-        ("latest", Some("0.8.0"), true),
-        ("0.1.0", Some("0.9.0"), false),
+        ("latest", Some("0.9.0"), true),
+        ("0.1.0", Some("0.10.0"), false),
     ] {
         let image = format!("kvs:{tag}");
         let old = validate(&store_with("{replicas: 3}"), &Settings { server_image: image.clone() }).unwrap();

@@ -1,5 +1,5 @@
-//! Tests that an upgrade of the operator restarts no pod. For the stores in `released/0.9.0`, this version must build
-//! exactly the pod templates of that release. `old_release.rs` covers the stores of older releases.
+//! Tests that an upgrade of the operator restarts no pod. For the stores in `released/0.10.0`, this version must build
+//! exactly the pod templates of that release. `old_release.rs` and `old_template.rs` cover older releases.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -16,7 +16,7 @@ use kvs_protocol::release::OLDEST_RELEASE;
 use serde_json::json;
 
 /// The stores of the previous release, each with the StatefulSet that its operator builds.
-pub(crate) fn released() -> Vec<(KvsStore, StatefulSet)> {
+fn released() -> Vec<(KvsStore, StatefulSet)> {
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{OLDEST_RELEASE}"));
     let read = |directory: PathBuf| {
         let text = |file| fs::read_to_string(directory.join(file)).unwrap();
@@ -54,15 +54,12 @@ fn pod_templates_match_those_of_the_previous_operator() {
 }
 
 #[test]
-fn a_store_gets_the_new_defaults_with_its_next_restart() {
+fn a_store_gets_the_new_default_image_with_its_next_restart() {
     for (mut store, before) in released() {
         let upgraded = reconcile(&store, &before);
         store.spec.scheduling.priority_class_name = Some("higher".into());
 
         let restarted = reconcile(&store, &upgraded);
-        assert!(
-            template(&restarted).contains("path: config.yaml") || template(&restarted).contains("path: shard.yaml")
-        );
         assert_eq!(template(&restarted).contains("kvs-server:next"), store.spec.image.is_none());
         assert_eq!(template(&reconcile(&store, &restarted)), template(&restarted), "the pods restart only once");
     }

@@ -39,7 +39,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, patch]
-  # Read for the pod template that works, while a new one fails.
+  # Read for the pod template that works, while a new one fails, and for that of pods without a StatefulSet.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [get]

@@ -5,7 +5,8 @@
 //! * It copies some values from the live objects. The PVC template is copied because it is immutable. The configuration
 //!   hash, the server image, the name of the members' Secret and the restart time are copied because changing them would
 //!   restart the pods.
-//! * It copies the whole pod template while the rollout of a replicated store is paused, and for old servers.
+//! * It copies the whole pod template while the rollout of a replicated store is paused, and if that template is
+//!   too old to build.
 //! * If the store depends on a default value, the manifest sets that value explicitly, because an apply reverts manual
 //!   changes only in fields that the manifest sets.
 
@@ -19,7 +20,6 @@ mod pod_template;
 mod server_image;
 mod services;
 mod stateful_set;
-mod template_version;
 
 use std::fmt;
 
@@ -36,7 +36,6 @@ pub use server_image::server_image;
 
 use kept_template::KeptTemplate;
 use server_image::{RESTARTED_AT, keeps_pods, template_hash, with_running_image};
-use template_version::TemplateVersion;
 
 use super::observe::Observed;
 use super::validate::ValidStore;
@@ -196,32 +195,36 @@ pub(super) fn is_change_refused(store: &ValidStore, observed: &Observed) -> bool
         return false;
     }
 
-    let wanted = stateful_set_of(&with_running_image(store, observed), observed, TemplateVersion::running(observed));
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
     let is_scaled = store.group.map(i32::from) != Some(store.spec.replicas);
     is_scaled || KeptTemplate { store, live, wanted }.is_outdated()
 }
 
-/// Builds the StatefulSet with the image and the template version of the existing pods, unless a change restarts them
-/// anyway.
+/// Builds the StatefulSet with the image of the existing pods, unless a change restarts them anyway.
 fn choose_stateful_set(store: &ValidStore, observed: &Observed) -> StatefulSet {
-    let version = TemplateVersion::running(observed);
-    let wanted = stateful_set_of(&with_running_image(store, observed), observed, version);
-    let Some(live) = &observed.stateful_set else { return wanted };
-
-    if old_release::of_servers(observed).is_some() {
-        let kept = KeptTemplate { store, live, wanted };
-        if !kept.is_outdated() || old_release::of_group(store, observed).is_some() {
-            return kept.into_stateful_set();
-        }
-    } else if keeps_pods(&wanted, live) {
-        return wanted;
+    let before_deletion = kept_template::with_deleted_stateful_set(observed);
+    if let Some(kept) = with_kept_template(store, before_deletion.as_ref().unwrap_or(observed)) {
+        return kept;
     }
-    stateful_set_of(store, observed, TemplateVersion::Current)
+
+    let wanted = stateful_set_of(&with_running_image(store, observed), observed);
+    let restarts_pods = observed.stateful_set.as_ref().is_some_and(|live| !keeps_pods(&wanted, live));
+    if restarts_pods { stateful_set_of(store, observed) } else { wanted }
 }
 
-fn stateful_set_of(store: &ValidStore, observed: &Observed, version: TemplateVersion) -> StatefulSet {
+/// The StatefulSet with the live template, if that is too old to build and no change may replace it.
+fn with_kept_template(store: &ValidStore, observed: &Observed) -> Option<StatefulSet> {
+    let live = observed.stateful_set.as_ref()?;
+    let kept = KeptTemplate { store, live, wanted: stateful_set_of(&with_running_image(store, observed), observed) };
+
+    let is_old = old_release::of_servers(observed).is_some() || kept.is_of_old_operator();
+    let stays = is_old && !kept.is_outdated() || old_release::of_group(store, observed).is_some();
+    stays.then(|| kept.into_stateful_set())
+}
+
+fn stateful_set_of(store: &ValidStore, observed: &Observed) -> StatefulSet {
     let live = observed.stateful_set.as_ref();
-    let template = pod_template::build(store, &config_hash::of(&store.config, live), observed, version);
+    let template = pod_template::build(store, &config_hash::of(&store.config, live), observed);
     let mut set = stateful_set::build(store, template, live);
     observed.source.add_to(store, &mut set, live, &observed.pods);
 

@@ -10,7 +10,7 @@ use kube::runtime::reflector::ObjectRef;
 use kvs_resources::reasons;
 
 use super::evidence::{CAUSE_DEADLINE, Evidence, PROGRESS_DEADLINE};
-use super::fallback::{Fallback, new_revision};
+use super::fallback::{Fallback, new_revision, revision_of, template_of_revision};
 use super::hold::Hold;
 use super::members_secret;
 use super::observe::{Observed, Observer};
@@ -54,7 +54,19 @@ pub(super) async fn add_evidence(
         let probation = observed.evidence.probation(valid);
         observed.evidence.fallback = Fallback::find(cluster, set, &observed.pods, probation).await?;
     }
+    if let Some(revision) = revision_of_orphans(store, observed) {
+        observed.evidence.template_of_orphans = template_of_revision(cluster, &valid.namespace, revision).await?;
+    }
     Ok(())
+}
+
+/// The revision of the pods that have outlived their StatefulSet; `None` if that had an unfinished rollout.
+fn revision_of_orphans<'a>(store: &KvsStore, observed: &'a Observed) -> Option<&'a String> {
+    let status = store.status.as_ref()?;
+    let revision = revision_of(observed.orphans().next()?)?;
+
+    let was_rolled_out = status.updated_replicas >= status.replicas;
+    (was_rolled_out && observed.orphans().all(|pod| revision_of(pod) == Some(revision))).then_some(revision)
 }
 
 fn time_without_progress(observer: &Observer, store: &KvsStore, valid: &ValidStore, observed: &Observed) -> Duration {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::jiff::Timestamp;
 
 use super::eviction::Eviction;
@@ -49,6 +49,8 @@ pub struct Evidence {
     pub(super) evictions: Vec<Eviction>,
     /// Set while a pod fails with the new template.
     pub(super) fallback: Option<Fallback>,
+    /// The last template of a deleted StatefulSet whose pods keep running with it.
+    pub(super) template_of_orphans: Option<PodTemplateSpec>,
     /// The namespace of the operator's pod.
     pub(super) operator_namespace: Option<String>,
     /// The labels of the PodMonitor of a store without `monitoring.labels`, in the form `a=b,c=d`.

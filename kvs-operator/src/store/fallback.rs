@@ -34,13 +34,7 @@ impl Fallback {
         probation: Probation<'_>,
     ) -> Result<Option<Self>, Error> {
         let Some((failed, working)) = revisions(set, pods, probation) else { return Ok(None) };
-        let revision =
-            match cluster.objects::<ControllerRevision>(&set.namespace().unwrap_or_default()).get(working).await {
-                Err(error) if error.is_refusal() => None,
-                revision => revision?,
-            };
-        // The data of a revision is a patch that replaces the template.
-        let template = revision.and_then(|it| serde_json::from_value(it.data?.0["spec"]["template"].take()).ok());
+        let template = template_of_revision(cluster, &set.namespace().unwrap_or_default(), working).await?;
         Ok(template.map(|template| Self { failed: failed.clone(), template }))
     }
 
@@ -60,6 +54,20 @@ impl Fallback {
     pub(super) fn is_used_by(set: &StatefulSet) -> bool {
         set.annotations().contains_key(FAILED_REVISION)
     }
+}
+
+/// Reads the pod template of a revision; `None` if the revision is deleted, or the operator may not read it.
+pub(super) async fn template_of_revision(
+    cluster: &Cluster,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<PodTemplateSpec>, Error> {
+    let revision = match cluster.objects::<ControllerRevision>(namespace).get(name).await {
+        Err(error) if error.is_refusal() => None,
+        revision => revision?,
+    };
+    // The data of a revision is a patch that replaces the template.
+    Ok(revision.and_then(|it| serde_json::from_value(it.data?.0["spec"]["template"].take()).ok()))
 }
 
 /// The revision that a StatefulSet rolls out, also while it has fallen back; `None` until its controller has processed

@@ -46,7 +46,7 @@ pub(super) fn advice(store: &ValidStore, release: &Release) -> String {
     )
 }
 
-/// The version at the start of a tag, such as `v0.9.0-arm64`.
+/// The version at the start of a tag, such as `v1.2.3-arm64`.
 fn parse(tag: &str) -> Option<Release> {
     tag.trim_start_matches('v').split(['-', '+', '_']).next()?.parse().ok()
 }

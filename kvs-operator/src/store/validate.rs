@@ -7,6 +7,7 @@
 //! Invariants: this module is pure. Each error names the field and the solution. A [`ValidStore`] needs no further
 //! checks.
 
+mod applied;
 mod cache;
 mod checks;
 mod image;
@@ -23,7 +24,7 @@ pub use valid_store::{AccessOrigin, ServerTls, ValidStore};
 
 use checks::Checks;
 
-use crate::crd::{Archive, AuthMode, ConditionType, KvsStore, find_condition};
+use crate::crd::{Archive, AuthMode, KvsStore};
 use crate::names;
 
 /// The settings that apply to every store.
@@ -77,14 +78,13 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     let warnings =
         [server_config::durability_warning(&config), image::warning(&image), cache::warning(&spec), short_keep];
     let of_sizes = checks.sizes(&spec);
-    let ready = find_condition(store.conditions(), ConditionType::Ready);
     checks.finish(ValidStore {
         owner: names::owner_reference(store),
         members,
         group: (members > 1 || spec.has_shards() || spec.archive.is_some()).then_some(members),
         is_founded: false,
         has_data: false,
-        was_ready: ready.is_some_and(|it| it.status == "True" && it.observed_generation == store.metadata.generation),
+        was_applied: applied::was_applied(store),
         warnings: warnings.into_iter().flatten().chain(of_sizes).collect(),
         image_pull_policy: pull_policy(&spec, &image),
         image,

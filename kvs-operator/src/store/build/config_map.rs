@@ -3,6 +3,8 @@
 //! Invariants:
 //! * A pod always reads the configuration of its own template. So a restarted or recreated pod works while a rollout
 //!   has stopped at a bad change.
+//! * A pod that mounts the whole ConfigMap finds its file under the plain name. A store can keep such a template
+//!   through any number of upgrades of the operator.
 //! * The settings that a server reloads follow the spec in all files: the log level and the shards.
 
 use std::collections::BTreeMap;
@@ -14,9 +16,8 @@ use kube::api::ObjectMeta;
 use serde_yaml::Mapping;
 
 use super::config_hash;
-use super::template_version::TemplateVersion;
 use crate::names;
-use crate::pod_layout::{CONFIG_FILE, CONFIG_MOUNT, FOUNDED_KEY, HAS_DATA_KEY, SHARDS_CONFIG_FILE};
+use crate::pod_layout::{CONFIG_FILE, CONFIG_MOUNT, CONFIG_VOLUME, FOUNDED_KEY, HAS_DATA_KEY, SHARDS_CONFIG_FILE};
 use crate::store::group::server_of;
 use crate::store::observe::Observed;
 use crate::store::shards;
@@ -40,7 +41,7 @@ pub(super) fn build(store: &ValidStore, observed: &Observed, set: &StatefulSet) 
         }
     }
 
-    // The ConfigMap of a shard of 0.9.0 has both files.
+    // A shard that mounts the whole ConfigMap keeps both of its files.
     if data.contains_key(SHARDS_CONFIG_FILE) {
         data.entry(CONFIG_FILE.to_owned()).or_insert_with(|| shards::config_text(store, CONFIG_FILE));
     }
@@ -58,6 +59,12 @@ pub(super) fn build(store: &ValidStore, observed: &Observed, set: &StatefulSet) 
 /// The key of the file `name` for the pods whose configuration has this hash.
 pub(super) fn key(hash: &str, name: &str) -> String {
     format!("{hash}.{name}")
+}
+
+/// Whether a pod or a pod template mounts all keys of the ConfigMap, as those of the operators up to 0.9.0 do.
+pub(super) fn is_mounted_whole(pod: &PodSpec) -> bool {
+    let volume = pod.volumes.iter().flatten().find(|volume| volume.name == CONFIG_VOLUME);
+    volume.and_then(|volume| volume.config_map.as_ref()).is_some_and(|source| source.items.is_none())
 }
 
 /// The text of an `earlier` file, with the reloaded settings of the `present` one; `None` if it is damaged.
@@ -89,10 +96,7 @@ impl<'a> ConfigFile<'a> {
 
         // An edited annotation could give a key that the API server refuses.
         let hash = metadata.annotations.as_ref()?.get(names::CONFIG_HASH).filter(|hash| config_hash::is_hash(hash))?;
-        let key = match TemplateVersion::of(pod) {
-            TemplateVersion::Of0_9 => name.to_owned(),
-            TemplateVersion::Current => key(hash, name),
-        };
+        let key = if is_mounted_whole(pod) { name.to_owned() } else { key(hash, name) };
         Some(Self { name, hash, key })
     }
 }

@@ -14,7 +14,6 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, HAS_DATA_VARIABLE, PEER_PORT};
 
-use super::template_version::TemplateVersion;
 use super::{config_map, placement};
 use crate::names;
 use crate::pod_layout::{
@@ -40,12 +39,7 @@ const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
 const CONFIG_FILE_MODE: i32 = 0o644;
 
-pub(super) fn build(
-    store: &ValidStore,
-    config_hash: &str,
-    observed: &Observed,
-    version: TemplateVersion,
-) -> PodTemplateSpec {
+pub(super) fn build(store: &ValidStore, config_hash: &str, observed: &Observed) -> PodTemplateSpec {
     let hash = (names::CONFIG_HASH.to_owned(), config_hash.to_owned());
     let scheduling = &store.spec.scheduling;
     let mut template = PodTemplateSpec {
@@ -56,8 +50,8 @@ pub(super) fn build(
         }),
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
-            containers: vec![container(store, version)],
-            volumes: Some(volumes(store, config_volume(store, config_hash, version), &observed.members_secret(store))),
+            containers: vec![container(store)],
+            volumes: Some(volumes(store, config_volume(store, config_hash), &observed.members_secret(store))),
             affinity: placement::affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
             topology_spread_constraints: placement::constraints(store),
@@ -72,7 +66,7 @@ pub(super) fn build(
     store.pod_overrides.apply_to(template)
 }
 
-fn container(store: &ValidStore, version: TemplateVersion) -> Container {
+fn container(store: &ValidStore) -> Container {
     let mut env = Vec::new();
     if store.group.is_some() {
         let founded = from_config_map(store, "KVS_REPLICATION_FOUNDED", FOUNDED_KEY);
@@ -80,7 +74,7 @@ fn container(store: &ValidStore, version: TemplateVersion) -> Container {
         let archived =
             EnvVar { name: "KVS_REPLICATION_ARCHIVED".to_owned(), value: Some("true".to_owned()), value_from: None };
         env.extend(store.spec.archive.is_some().then_some(archived));
-    } else if version == TemplateVersion::Current {
+    } else {
         env.push(from_config_map(store, HAS_DATA_VARIABLE, HAS_DATA_KEY));
     }
     env.extend(request_limits(store));
@@ -247,19 +241,15 @@ fn volumes(store: &ValidStore, config: Volume, members_secret: &str) -> Vec<Volu
 }
 
 /// A pod that mounts one key does not start before its node has that key.
-fn config_volume(store: &ValidStore, config_hash: &str, version: TemplateVersion) -> Volume {
+fn config_volume(store: &ValidStore, config_hash: &str) -> Volume {
     let file = shards::config_file(store);
     let item = KeyToPath { key: config_map::key(config_hash, file), path: file.to_owned(), mode: None };
-    let items = match version {
-        TemplateVersion::Of0_9 => None,
-        TemplateVersion::Current => Some(vec![item]),
-    };
 
     Volume {
         name: CONFIG_VOLUME.to_owned(),
         config_map: Some(ConfigMapVolumeSource {
             name: names::config_map(&store.name),
-            items,
+            items: Some(vec![item]),
             default_mode: Some(CONFIG_FILE_MODE),
             ..ConfigMapVolumeSource::default()
         }),

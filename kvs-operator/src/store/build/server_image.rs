@@ -26,8 +26,12 @@ pub(super) fn with_running_image(store: &ValidStore, observed: &Observed) -> Val
 
 /// Whether the pods of the `live` StatefulSet would keep running with the template of `wanted`.
 pub(super) fn keeps_pods(wanted: &StatefulSet, live: &StatefulSet) -> bool {
-    let has_pods = live.spec.as_ref().is_some_and(|spec| spec.replicas != Some(0));
-    has_pods && hash_of(wanted) == hash_of(live)
+    has_pods(live) && hash_of(wanted) == hash_of(live)
+}
+
+/// Whether a StatefulSet asks for any pod.
+pub(super) fn has_pods(set: &StatefulSet) -> bool {
+    set.spec.as_ref().is_some_and(|spec| spec.replicas != Some(0))
 }
 
 /// The annotation [`names::TEMPLATE_HASH`].

@@ -16,7 +16,6 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::ObjectMeta;
 
-use super::template_version::TemplateVersion;
 use crate::crd::{RolloutMode, UpdateOptions, UpdateStrategy};
 use crate::names;
 use crate::pod_layout::DATA_VOLUME;
@@ -28,7 +27,7 @@ const REVISION_HISTORY_LIMIT: i32 = 10;
 
 pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&StatefulSet>) -> StatefulSet {
     let mut metadata = store.metadata(store.name.clone());
-    metadata.annotations = store.annotations_with(records(store, &wanted));
+    metadata.annotations = store.annotations_with(records(store));
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
@@ -55,24 +54,27 @@ pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&S
 }
 
 /// The annotations that remember what the store's servers have begun.
-fn records(store: &ValidStore, template: &PodTemplateSpec) -> Option<BTreeMap<String, String>> {
+fn records(store: &ValidStore) -> Option<BTreeMap<String, String>> {
     let mark = |name: &str| (name.to_owned(), "true".to_owned());
     if store.group.is_some() {
         let members = (names::MEMBERS.to_owned(), store.members.to_string());
         return Some([members].into_iter().chain(store.is_founded.then(|| mark(names::FOUNDED))).collect());
     }
 
-    let reads_mark = template.spec.as_ref().map(TemplateVersion::of) == Some(TemplateVersion::Current);
-    (store.has_data && reads_mark).then(|| BTreeMap::from([mark(names::HAS_DATA)]))
+    store.has_data.then(|| BTreeMap::from([mark(names::HAS_DATA)]))
 }
 
 /// Chooses the pod template. While the rollout of a replicated store is paused, the live template is kept, so that a
 /// recreated pod also gets the old template. A StatefulSet partition can't do this, because the StatefulSet's
 /// `currentRevision` is outdated after the operator has replaced pods itself.
 fn template(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&StatefulSet>) -> PodTemplateSpec {
-    let is_kept = store.group.is_some() && store.spec.update.rollout == RolloutMode::Paused;
-    let kept = live.filter(|_| is_kept).and_then(|set| Some(set.spec.as_ref()?.template.clone()));
+    let kept = live.filter(|_| is_template_held(store)).and_then(|set| Some(set.spec.as_ref()?.template.clone()));
     kept.unwrap_or(wanted)
+}
+
+/// Whether a paused rollout keeps the spec from reaching the pod template.
+pub(super) fn is_template_held(store: &ValidStore) -> bool {
+    store.group.is_some() && store.spec.update.rollout == RolloutMode::Paused
 }
 
 /// Chooses the StatefulSet's update strategy. With one member, Kubernetes performs the rollout. With several members,

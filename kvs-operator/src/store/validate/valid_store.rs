@@ -37,8 +37,8 @@ pub struct ValidStore {
     pub is_founded: bool,
     /// Whether the store has served. A single server must then never start on an empty volume.
     pub has_data: bool,
-    /// Whether the status says that the store is ready with this spec, so that all of the spec is applied.
-    pub was_ready: bool,
+    /// Whether the status shows that the StatefulSet was written for this spec.
+    pub was_applied: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may run an older image.
     pub image: String,
     /// The image pull policy.

@@ -46,6 +46,7 @@ mod moving;
 mod namespaced;
 mod new_volumes;
 mod nodes;
+mod old_template;
 mod overrides;
 mod permissions;
 mod placement;
@@ -136,6 +137,9 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("by_default_a_store_has_a_token_with_helm_3", defaults::token_with_helm_3).long(),
         Test::new("by_default_a_store_has_a_token_with_helm_4", defaults::token_with_helm_4).long(),
         Test::new("by_default_a_single_server_refuses_an_empty_volume", defaults::lost_volume_is_reported).long(),
+        Test::new("a_deleted_pod_returns_with_its_old_template", old_template::pod_returns)
+            .with_limit(PAGE_LIMIT)
+            .long(),
         Test::new("a_hibernated_store_resumes_with_its_data", hibernation::store_resumes_with_its_data),
         Test::new("a_paused_store_is_observed_but_not_changed", hibernation::paused_store_is_only_observed).long(),
         Test::new("the_operator_chart_passes_its_helm_test", charts::operator_passes_its_test),

@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 71e29e2cdc14e839
-    kvs.aryavarth.io/template-hash: 60b1522412e86fac
+    kvs.aryavarth.io/applied-hash: dee7bbfe2b7b46de
+    kvs.aryavarth.io/template-hash: 9b19a00a85ef7bb5
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -37,20 +37,40 @@ spec:
   template:
     metadata:
       annotations:
-        kvs.aryavarth.io/config-hash: 9e4f08436f345d0e
+        example.com/scrape: 'false'
+        kvs.aryavarth.io/config-hash: a55c81daf1dc0b07
       labels:
         app.kubernetes.io/component: server
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: kvs-operator
         app.kubernetes.io/name: kvs-store
         app.kubernetes.io/part-of: aryavarth-kvs
+        team: shop
     spec:
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: arch
+                operator: In
+                values:
+                - amd64
       automountServiceAccountToken: false
       containers:
       - command:
         - /kvs-server
         - --config
         - /etc/kvs/config.yaml
+        env:
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
+        - name: TZ
+          value: UTC
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -106,14 +126,21 @@ spec:
           readOnly: true
         - mountPath: /var/lib/kvs
           name: data
-        - mountPath: /etc/kvs-auth
-          name: auth
-          readOnly: true
         - mountPath: /etc/kvs-tls
           name: tls
           readOnly: true
+        - mountPath: /tmp
+          name: scratch
+      - image: registry.example/proxy:1
+        name: proxy
+        ports:
+        - containerPort: 8443
+          protocol: TCP
       dnsPolicy: ClusterFirst
       enableServiceLinks: false
+      nodeSelector:
+        disk: fast
+      priorityClassName: important
       restartPolicy: Always
       schedulerName: default-scheduler
       securityContext:
@@ -125,19 +152,24 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: orders-server
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 90
+      tolerations:
+      - effect: NoSchedule
+        key: dedicated
+        operator: Equal
+        value: kvs
+      topologySpreadConstraints:
+      - maxSkew: 2
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: a55c81daf1dc0b07.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
-      - name: auth
-        secret:
-          defaultMode: 288
-          items:
-          - key: token
-            path: tokens
-          secretName: orders-token
       - name: tls
         secret:
           defaultMode: 288
@@ -146,12 +178,13 @@ spec:
             path: tls.crt
           - key: tls.key
             path: tls.key
-          - key: ca.crt
-            path: ca.crt
-          secretName: orders-tls
+          secretName: orders-certificate
+      - emptyDir:
+          sizeLimit: 16Mi
+        name: scratch
   updateStrategy:
     rollingUpdate:
-      partition: 0
+      partition: 1
     type: RollingUpdate
   volumeClaimTemplates:
   - apiVersion: v1

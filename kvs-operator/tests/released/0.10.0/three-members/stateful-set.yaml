@@ -2,8 +2,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 219823ed27cda889
-    kvs.aryavarth.io/template-hash: f829f223a31fab42
+    kvs.aryavarth.io/applied-hash: 116f99eb54811f88
+    kvs.aryavarth.io/members: '3'
+    kvs.aryavarth.io/template-hash: 2f1a1727c8634b17
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -23,10 +24,10 @@ spec:
   ordinals:
     start: 0
   persistentVolumeClaimRetentionPolicy:
-    whenDeleted: Delete
+    whenDeleted: Retain
     whenScaled: Retain
   podManagementPolicy: Parallel
-  replicas: 1
+  replicas: 3
   revisionHistoryLimit: 10
   selector:
     matchLabels:
@@ -37,7 +38,7 @@ spec:
   template:
     metadata:
       annotations:
-        kvs.aryavarth.io/config-hash: d01ff7ac0b4381da
+        kvs.aryavarth.io/config-hash: cf61bbe38e65ab9b
       labels:
         app.kubernetes.io/component: server
         app.kubernetes.io/instance: orders
@@ -45,14 +46,57 @@ spec:
         app.kubernetes.io/name: kvs-store
         app.kubernetes.io/part-of: aryavarth-kvs
     spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: server
+                  app.kubernetes.io/instance: orders
+                  app.kubernetes.io/name: kvs-store
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: server
+                  app.kubernetes.io/instance: orders
+                  app.kubernetes.io/name: kvs-store
+              topologyKey: topology.kubernetes.io/zone
+            weight: 50
       automountServiceAccountToken: false
       containers:
       - command:
         - /kvs-server
         - --config
         - /etc/kvs/config.yaml
-        image: registry.example/kvs-server:0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
-        imagePullPolicy: Always
+        - --replication-members
+        - orders-0.orders-peers.shop.svc:4001,orders-1.orders-peers.shop.svc:4001,orders-2.orders-peers.shop.svc:4001
+        - --replication-self
+        - $(MEMBER_NAME).orders-peers.shop.svc:4001
+        - --replication-secret-file
+        - /etc/kvs-peers/key
+        - --sync
+        - always
+        env:
+        - name: MEMBER_NAME
+          valueFrom:
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.name
+        - name: KVS_REPLICATION_FOUNDED
+          valueFrom:
+            configMapKeyRef:
+              key: founded
+              name: orders-config
+              optional: true
+        image: localhost/aryavarth/kvs-server:0.1.0
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 3
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -82,13 +126,7 @@ spec:
           periodSeconds: 2
           successThreshold: 1
           timeoutSeconds: 5
-        resources:
-          limits:
-            cpu: '2'
-            memory: 1Gi
-          requests:
-            cpu: 500m
-            memory: 512Mi
+        resources: {}
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -112,10 +150,11 @@ spec:
           readOnly: true
         - mountPath: /var/lib/kvs
           name: data
+        - mountPath: /etc/kvs-peers
+          name: kvs-peers
+          readOnly: true
       dnsPolicy: ClusterFirst
       enableServiceLinks: false
-      imagePullSecrets:
-      - name: registry
       restartPolicy: Always
       schedulerName: default-scheduler
       securityContext:
@@ -128,15 +167,32 @@ spec:
           type: RuntimeDefault
       serviceAccountName: orders-server
       terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: server
+            app.kubernetes.io/instance: orders
+            app.kubernetes.io/name: kvs-store
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: cf61bbe38e65ab9b.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
+      - name: kvs-peers
+        secret:
+          defaultMode: 288
+          items:
+          - key: key
+            path: key
+          secretName: orders-peers-11111111
   updateStrategy:
-    rollingUpdate:
-      partition: 0
-    type: RollingUpdate
+    type: OnDelete
   volumeClaimTemplates:
   - apiVersion: v1
     kind: PersistentVolumeClaim
@@ -153,6 +209,5 @@ spec:
       - ReadWriteOnce
       resources:
         requests:
-          storage: 20Gi
-      storageClassName: fast
+          storage: 1Gi
       volumeMode: Filesystem

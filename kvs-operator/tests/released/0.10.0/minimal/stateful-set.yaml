@@ -2,8 +2,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: 21368effe476f993
-    kvs.aryavarth.io/template-hash: 2fe1b7738795cb23
+    kvs.aryavarth.io/applied-hash: 9c12e11dfbfd869d
+    kvs.aryavarth.io/template-hash: c6ea3bf24962eb68
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -37,25 +37,14 @@ spec:
   template:
     metadata:
       annotations:
-        example.com/scrape: 'false'
-        kvs.aryavarth.io/config-hash: a55c81daf1dc0b07
+        kvs.aryavarth.io/config-hash: cf61bbe38e65ab9b
       labels:
         app.kubernetes.io/component: server
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: kvs-operator
         app.kubernetes.io/name: kvs-store
         app.kubernetes.io/part-of: aryavarth-kvs
-        team: shop
     spec:
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-            - matchExpressions:
-              - key: arch
-                operator: In
-                values:
-                - amd64
       automountServiceAccountToken: false
       containers:
       - command:
@@ -63,8 +52,12 @@ spec:
         - --config
         - /etc/kvs/config.yaml
         env:
-        - name: TZ
-          value: UTC
+        - name: KVS_HAS_DATA
+          valueFrom:
+            configMapKeyRef:
+              key: has-data
+              name: orders-config
+              optional: true
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -120,21 +113,8 @@ spec:
           readOnly: true
         - mountPath: /var/lib/kvs
           name: data
-        - mountPath: /etc/kvs-tls
-          name: tls
-          readOnly: true
-        - mountPath: /tmp
-          name: scratch
-      - image: registry.example/proxy:1
-        name: proxy
-        ports:
-        - containerPort: 8443
-          protocol: TCP
       dnsPolicy: ClusterFirst
       enableServiceLinks: false
-      nodeSelector:
-        disk: fast
-      priorityClassName: important
       restartPolicy: Always
       schedulerName: default-scheduler
       securityContext:
@@ -146,36 +126,18 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: orders-server
-      terminationGracePeriodSeconds: 90
-      tolerations:
-      - effect: NoSchedule
-        key: dedicated
-        operator: Equal
-        value: kvs
-      topologySpreadConstraints:
-      - maxSkew: 2
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
+      terminationGracePeriodSeconds: 60
       volumes:
       - configMap:
           defaultMode: 420
+          items:
+          - key: cf61bbe38e65ab9b.config.yaml
+            path: config.yaml
           name: orders-config
         name: config
-      - name: tls
-        secret:
-          defaultMode: 288
-          items:
-          - key: tls.crt
-            path: tls.crt
-          - key: tls.key
-            path: tls.key
-          secretName: orders-certificate
-      - emptyDir:
-          sizeLimit: 16Mi
-        name: scratch
   updateStrategy:
     rollingUpdate:
-      partition: 1
+      partition: 0
     type: RollingUpdate
   volumeClaimTemplates:
   - apiVersion: v1

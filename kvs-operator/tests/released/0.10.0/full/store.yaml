@@ -19,6 +19,8 @@ spec:
   resources:
     requests: {cpu: 500m, memory: 512Mi}
     limits: {cpu: 2, memory: 1Gi}
+  auth: {mode: None}
+  tls: {mode: Disabled}
   service:
     type: LoadBalancer
     annotations: {example.com/internal: "true"}

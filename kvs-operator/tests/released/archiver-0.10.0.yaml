@@ -1,8 +1,10 @@
-# A spec, and its archiver in the form of operator 0.9.0.
+# A spec, and its archiver in the form of operator 0.10.0.
 archiver:
   apiVersion: apps/v1
   kind: Deployment
   metadata:
+    annotations:
+      kvs.aryavarth.io/template-hash: bcf7498b3b3da203
     labels:
       app.kubernetes.io/component: backup
       app.kubernetes.io/instance: orders
@@ -73,7 +75,7 @@ archiver:
             value: http://proxy.example:3128
           - name: KVS_BUCKET_KEYS_DIR
             value: /etc/kvs-bucket-keys
-          image: localhost/aryavarth/kvs-server:0.9.0
+          image: localhost/aryavarth/kvs-server:0.10.0
           imagePullPolicy: IfNotPresent
           name: kvs-archiver
           readinessProbe:
@@ -158,7 +160,7 @@ spec:
     tokenSecretRef:
       key: token
       name: keys
-  image: localhost/aryavarth/kvs-server:0.9.0
+  image: localhost/aryavarth/kvs-server:0.10.0
   podTemplate:
     metadata:
       labels:

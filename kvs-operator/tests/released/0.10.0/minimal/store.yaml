@@ -1,0 +1,5 @@
+apiVersion: kvs.aryavarth.io/v1alpha1
+kind: KvsStore
+metadata:
+  name: orders
+spec: {}
