@@ -244,7 +244,7 @@ pub struct KvsStoreSpec {
 
     /// Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
     /// prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
-    /// Servers of version 0.9.0 have no such default. A change restarts the server.
+    /// A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 64),

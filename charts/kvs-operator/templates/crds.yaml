@@ -563,7 +563,7 @@ spec:
                   onlyExpiring:
                     description: |-
                       If true, only keys with an expiry are evicted. If false, all keys of the cache are, also jobs and tags. If unset,
-                      a key without an expiry is evicted only if it is a string under prefixes. Servers of version 0.9.0 treat unset as false.
+                      a key without an expiry is evicted only if it is a string under prefixes.
                     type: boolean
                   prefixes:
                     description: The prefixes of the keys that are cache, in any database. A prefix has no comma, no white space and no final *.
@@ -1169,7 +1169,7 @@ spec:
                 description: |-
                   Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
                   prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
-                  Servers of version 0.9.0 have no such default. A change restarts the server.
+                  A change restarts the server.
                 items:
                   maxLength: 256
                   pattern: ^(db([0-9]|1[0-5])=[^,\s*\x00]*[^,\s\x00]|[^,\s*=\x00]*[^,\s=\x00])$

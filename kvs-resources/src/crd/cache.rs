@@ -27,7 +27,7 @@ pub struct Cache {
     pub max_data_bytes: Option<Quantity>,
 
     /// If true, only keys with an expiry are evicted. If false, all keys of the cache are, also jobs and tags. If unset,
-    /// a key without an expiry is evicted only if it is a string under prefixes. Servers of version 0.9.0 treat unset as false.
+    /// a key without an expiry is evicted only if it is a string under prefixes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_expiring: Option<bool>,
 }
