@@ -121,12 +121,8 @@ fn spec(store: &StoreObject, data: &Data, flags: &RestoreFlags, selection: &Sele
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
     }
-    // A held job that returned during the export could be missing from both of its keys. A server of 0.9.0 returns none
-    // without this setting, and a later one returns none with the variable below.
-    if let Some(fields) = spec.as_object_mut() {
-        fields.remove("redeliver");
-    }
-    // The container that restores the data inherits the variables of the server.
+    // The container that restores the data inherits the variables of the server. With this one, the server returns no
+    // held job, which could then be missing from both of its keys in the export.
     let variable = json!({"name": selection::VARIABLE, "value": json!(selection).to_string()});
     let server = element(&mut spec["podTemplate"]["spec"]["containers"], SERVER_CONTAINER);
     *element(&mut server["env"], selection::VARIABLE) = variable;

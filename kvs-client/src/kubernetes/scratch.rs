@@ -170,6 +170,8 @@ pub(super) fn spec(store: &StoreObject, bootstrap: Value, shards: Option<u32>) -
     remove(&mut spec, "shards");
     if let Some(count) = shards {
         spec["shards"] = count.into();
+        // A store with shards refuses this field.
+        remove(&mut spec, "redeliver");
     }
     spec["storage"]["retentionPolicy"] = json!({"whenDeleted": "Delete"});
     spec["monitoring"] = json!({"podMonitor": "Disabled"});

@@ -11,13 +11,12 @@ use crate::arguments::Loss;
 use crate::connection::redis::{Info, Reply};
 use crate::error::Error;
 
+/// The checkpoints of older clients have a further field, which must be ignored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WriteMark {
     /// For each shard, a text that changes when its count begins anew.
     epochs: Vec<String>,
     count: u64,
-    /// Whether a server of 0.9.0 has reported the size of its appends instead, which include the removal of expired keys.
-    includes_expiry: bool,
 }
 
 impl WriteMark {
@@ -26,30 +25,24 @@ impl WriteMark {
         Ok(Self::of(store.pipeline_to_all(0, &Self::commands()).await?, database))
     }
 
-    /// The pipeline for each shard. The last command is for `sled` in 0.9.0, which lacks that section in a transaction.
-    pub(super) fn commands() -> [Command; 4] {
-        ["MULTI", "INFO writes server store", "EXEC", "INFO store"].map(|line| line.split(' ').map(Vec::from).collect())
+    /// The pipeline for each shard.
+    pub(super) fn commands() -> [Command; 3] {
+        ["MULTI", "INFO writes", "EXEC"].map(|line| line.split(' ').map(Vec::from).collect())
     }
 
     /// Takes the replies of each shard to the [`commands`](Self::commands).
     pub(super) fn of(shards: Vec<Vec<Reply>>, database: Option<u32>) -> Option<Self> {
         let mut mark = Self::default();
         for replies in shards {
-            let [_, _, of_transaction, of_member] = replies.try_into().ok()?;
-            let info = Info::of(&[of_transaction.into_array()?.pop()?, of_member]);
+            let [_, _, of_transaction] = replies.try_into().ok()?;
+            let info = Info::of(&[of_transaction.into_array()?.pop()?]);
             mark.add_shard(&info, database)?;
         }
         Some(mark)
     }
 
     fn add_shard(&mut self, info: &Info, database: Option<u32>) -> Option<()> {
-        let Some(counts) = info.field("writes_by_database") else {
-            self.epochs.push(info.field("process_id")?.to_owned());
-            self.count += info.field("appended_bytes")?.parse::<u64>().ok()?;
-            self.includes_expiry = true;
-            return Some(());
-        };
-
+        let counts = info.field("writes_by_database")?;
         self.epochs.push(info.field("writes_epoch")?.to_owned());
         for (number, count) in (0..).zip(counts.split(',')) {
             if database.is_none_or(|chosen| chosen == number) {
@@ -66,13 +59,21 @@ impl WriteMark {
             Some((before, after)) if before.epochs != after.epochs => {
                 (Loss::Writes, "the store has restarted or changed its leader, and may have had writes meanwhile")
             }
-            Some((before, _)) if before.includes_expiry => {
-                (Loss::Writes, "the store had writes meanwhile, or expiring keys, which its version counts as writes")
-            }
             Some(_) => (Loss::Writes, "the store had writes meanwhile"),
             None => (Loss::Unchecked, "the store did not report whether it had writes meanwhile"),
         };
         let advice = "stop its clients and copy again, or use `kvs-client backup`, which is of one moment";
         Some((loss, format!("{cause}, so the copy can lack data that moved between keys, such as a job; {advice}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_in_a_checkpoint_of_0_10_0_is_read() {
+        let mark: WriteMark = serde_json::from_str(r#"{"epochs":["a1"],"count":7,"includes_expiry":false}"#).unwrap();
+        assert_eq!(mark, WriteMark { epochs: vec!["a1".to_owned()], count: 7 });
     }
 }

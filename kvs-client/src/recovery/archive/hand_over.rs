@@ -121,10 +121,9 @@ fn cancellation(session: &Session) -> &'static str {
 /// Seals a store, unless it is sealed already.
 pub(super) async fn seal(session: &mut Session, to: Successor) -> Result<Page, Error> {
     let page = page::fetch(session, LogRequest { seal: Some(to), ..LogRequest::default() }, |_| ()).await?;
-    // A leader of 0.9.0 seals only if it has the version of each member.
+    // The leader refuses the seal of a shard, also if the store has only begun to add shards.
     if page.seal.is_none() {
-        let cause = "the store was not sealed, because a member has not reported its version";
-        return Err(Error::Data(format!("{cause}; start all members")));
+        return Err(Error::Usage(HAS_SHARDS.to_owned()));
     }
     Ok(page)
 }

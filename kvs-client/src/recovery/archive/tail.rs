@@ -218,7 +218,6 @@ impl Tail {
     async fn stand_down(&mut self, end: HandOver, page: &Page) -> Result<(), Error> {
         let (index, problem) = (page.head.index, self.claim.obstacle());
         let progress = Progress { index, problem, is_halted: true, handed_over: Some(end), ..Progress::default() };
-        // With this report, the leader grants the seal even if a member is missing.
         let request = LogRequest { progress: Some(progress), ..LogRequest::default() };
         if page::fetch(&mut self.members.session, request, |_| ()).await?.seal.is_none() {
             hand_over::seal(&mut self.members.session, end.to).await?;

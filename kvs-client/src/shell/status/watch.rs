@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use kvs_protocol::{ErrorCode, Info, LOADS_SECTION};
+use kvs_protocol::{Info, LOADS_SECTION};
 use serde_json::{Value, json};
 
 use super::format::{size, time};
@@ -86,15 +86,7 @@ async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
     let info = session.info(None).await?;
     // The members count when the request arrives. One that hangs delays only the response.
     let at = Instant::now();
-    let loads = match session.info(Some(LOADS_SECTION)).await {
-        // A server of 0.9.0 reports only its own load.
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => {
-            let mut load = json!(session.info(Some("load")).await?.sections.get("load"));
-            load["connectedClients"] = json!(info.get("clients", "connectedClients"));
-            [(session.place(), load)].into()
-        }
-        result => result?.sections.remove(LOADS_SECTION).unwrap_or_default(),
-    };
+    let loads = session.info(Some(LOADS_SECTION)).await?.sections.remove(LOADS_SECTION).unwrap_or_default();
     Ok(Snapshot { at, info, loads })
 }
 
