@@ -4,6 +4,7 @@
 //! * time counts in *passes* over the holds, of which there is at most one a second. So no clock matters, and a server
 //!   that was frozen, overloaded or without a majority leaves its clients time for their confirmations;
 //! * while the *owner* of a hold responds, the other members leave the hold to it. Only the owner has its confirmation;
+//! * only the leader returns the jobs of other members;
 //! * each member counts the returns of all members.
 
 use std::collections::BTreeMap;
@@ -12,9 +13,7 @@ use kvs_commands::holds::{Owner, Queue, Receipt};
 
 /// A job returns after this many passes. A confirmation may have to wait for an election.
 const PASSES_UNTIL_RETURN: u64 = 15;
-/// A follower returns the job of a missing member only if its leader does not, as when it runs 0.9.0 without `redeliver`.
-const PASSES_ON_FOLLOWER: u64 = 2 * PASSES_UNTIL_RETURN;
-/// A member that responds may still never return its jobs, as after a restart with such a version.
+/// A member that responds to probes may still be unable to return its jobs.
 const PASSES_FOR_OTHER_OWNER: u64 = 20 * PASSES_UNTIL_RETURN;
 /// A member counts as missing after this many passes without a response. A busy one can miss a few probes.
 const PASSES_UNTIL_MISSING: u64 = 10;
@@ -90,7 +89,7 @@ impl HoldAges {
         self.count_returns(ended, unconfirmed);
         self.forget_old_returns();
 
-        let due = self.first_listed.iter().rev().filter(|(receipt, first)| self.pass - **first >= self.wait(receipt));
+        let due = self.first_listed.iter().rev().filter(|(receipt, first)| self.is_due(receipt, self.pass - **first));
         let describe = |(receipt, _): (&Receipt, _)| Due {
             receipt: receipt.clone(),
             has_returned_too_often: self.returns.get(&job_of(receipt)).is_some_and(|it| it.count >= MAX_RETURNS),
@@ -98,13 +97,13 @@ impl HoldAges {
         due.map(describe).collect()
     }
 
-    /// The number of passes after which this server returns a job.
-    fn wait(&self, receipt: &Receipt) -> u64 {
+    /// Whether this server returns a job that has been held for this many passes.
+    fn is_due(&self, receipt: &Receipt, passes: u64) -> bool {
         match receipt.owner() {
-            Some(owner) if owner == self.owner => PASSES_UNTIL_RETURN,
-            Some(owner) if self.responded.contains_key(&owner) => PASSES_FOR_OTHER_OWNER,
-            _ if self.follows => PASSES_ON_FOLLOWER,
-            _ => PASSES_UNTIL_RETURN,
+            Some(owner) if owner == self.owner => passes >= PASSES_UNTIL_RETURN,
+            _ if self.follows => false,
+            Some(owner) if self.responded.contains_key(&owner) => passes >= PASSES_FOR_OTHER_OWNER,
+            _ => passes >= PASSES_UNTIL_RETURN,
         }
     }
 
@@ -235,11 +234,11 @@ mod tests {
 
     #[test]
     fn a_member_that_responds_has_time_to_confirm_or_return_its_own_jobs() {
-        for follows in [false, true] {
+        for (follows, wait_for_peer) in [(false, Some(300)), (true, None)] {
             let mut scene = Scene::new();
             scene.ages.set_follows(follows);
             assert_eq!(scene.passes_until_due(hold(HERE, 0, "job")), Some(15));
-            assert_eq!(scene.passes_until_due(hold(PEER, 1, "job")), Some(300));
+            assert_eq!(scene.passes_until_due(hold(PEER, 1, "job")), wait_for_peer);
         }
     }
 
@@ -252,11 +251,11 @@ mod tests {
     }
 
     #[test]
-    fn for_a_missing_member_a_follower_waits_twice_as_long_and_a_new_leader_begins_again() {
+    fn only_the_leader_returns_the_job_of_a_missing_member_and_a_new_leader_begins_again() {
         let mut scene = Scene::new();
         scene.peers.clear();
         scene.ages.set_follows(true);
-        assert_eq!(scene.passes_until_due(hold(PEER, 0, "job")), Some(30));
+        assert_eq!(scene.passes_until_due(hold(PEER, 0, "job")), None);
         scene.ages.set_follows(false);
         assert_eq!(scene.passes_until_due(hold(PEER, 0, "job")), Some(15));
     }
