@@ -35,7 +35,6 @@ use crate::named_keys::slotted_words;
 use crate::rights::Rights;
 use crate::row::ScriptName;
 use crate::scope::Scope;
-use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
 use crate::traffic::ScriptCalls;
 use crate::turns::Try;
@@ -79,16 +78,7 @@ impl Batch {
     /// A batch of one command that [needs a draft](Command::needs_draft).
     #[must_use]
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
-        // A leader of 0.9.0 returns stamps only if the request has this field.
-        let stamps = command.asks_for_versions().then(Vec::new);
-        Self { stamps, ..Self::new(Steps::from([Step::Command(command)]), None, version, scripts) }
-    }
-
-    /// A batch by which a leader of 0.9.0 removes some keys of a database for a flush, so without the notification `del`.
-    #[must_use]
-    pub fn of_flush(database: u8, keys: &[&[u8]], scripts: Arc<Scripts>) -> Self {
-        let words = [&[FLUSH_KEYS.name.as_bytes()], keys].concat();
-        Self::of_command(Command::new(FLUSH_KEYS, database, &words), Version::Two, scripts)
+        Self::new(Steps::from([Step::Command(command)]), None, version, scripts)
     }
 
     /// A transaction that a server runs on its own behalf.

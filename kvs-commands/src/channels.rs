@@ -148,12 +148,6 @@ impl Channels {
         }
     }
 
-    /// Whether a subscriber on any member may wait for the notification `del`.
-    #[must_use]
-    pub fn reports_removals(&self) -> bool {
-        self.notifications.wanted().has(b'g')
-    }
-
     /// Takes note of what the other members have reported.
     pub fn follow(&self, reports: &[Subscriptions]) {
         self.notifications.follow(reports);

@@ -5,7 +5,6 @@ use kvs_engine::ChangedKey;
 use kvs_engine::database::stored_key;
 
 use crate::args::lower;
-use crate::channels::notifications::FLUSHED;
 use crate::draft::Draft;
 use crate::named_keys;
 use crate::row::{NewExpiry, Row};
@@ -46,13 +45,12 @@ impl Done<'_> {
                 "smove" => &[if is_first { "srem" } else { "sadd" }],
                 "rename" => &[if is_first { "rename_from" } else { "rename_to" }],
                 "move" => &[if is_first { "move_from" } else { "move_to" }],
-                FLUSHED => &[FLUSHED],
                 // The command has removed the key instead of writing it.
                 _ if !exists && (matches!(class, b'g' | b'$') || event.ends_with("store")) => &[],
                 _ => &[event],
             };
             events.iter().try_for_each(|event| draft.notify(class, event, key))?;
-            if *existed && !exists && !matches!(event, "rename" | "move" | FLUSHED) {
+            if *existed && !exists && !matches!(event, "rename" | "move") {
                 draft.notify(b'g', "del", key)?;
             } else if *exists && sets_expiry {
                 draft.notify(b'g', "expire", key)?;

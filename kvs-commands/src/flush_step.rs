@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use kvs_engine::Outcome;
 use kvs_engine::flushes::FlushState;
-use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 
 use crate::args::integer;
@@ -61,16 +60,12 @@ impl FlushStep<'_> {
 }
 
 impl FlushReply {
-    /// Reads the outcome of a step; `None` if the leader runs 0.9.0, which lacks these requests.
+    /// Reads the outcome of a step.
     ///
     /// # Errors
     /// The error of the step.
-    pub fn of(outcome: Outcome) -> Result<Option<Self>> {
-        match unwrap(outcome) {
-            Ok(reply) => integer(reply.trim_ascii_end().strip_prefix(b":").unwrap_or_default()).map(Self).map(Some),
-            Err(failure) if failure.code == ErrorCode::NotSupported => Ok(None),
-            Err(failure) => Err(failure),
-        }
+    pub fn of(outcome: Outcome) -> Result<Self> {
+        integer(unwrap(outcome)?.trim_ascii_end().strip_prefix(b":").unwrap_or_default()).map(Self)
     }
 
     /// Whether a `Begin` or a `Sweep` was refused.

@@ -205,11 +205,6 @@ fn a_forwarded_batch_keeps_its_form() {
     let json = r#"{"resp":3,"watched":[["k",0]],"steps":[{"command":{"db":2,"words":["GET",{"base64":"/w=="}]}},{"reply":"+OK\r\n"}]}"#;
     assert_eq!(run(json), (json.to_owned(), Ok(b"*2\r\n_\r\n+OK\r\n".to_vec())));
     assert!(run(&json.replace("GET", "NEWER")).1.is_err_and(|text| text.starts_with("TRYAGAIN")));
-    // The forms of a member of 0.9.0.
-    for (words, reply) in [(r#""ATOMIC","KEYS","*""#, "*0\r\n"), (r#""REPORT","DBSIZE""#, ":0\r\n")] {
-        let json = format!(r#"{{"resp":2,"steps":[{{"command":{{"db":0,"words":[{words}]}}}}]}}"#);
-        assert_eq!(run(&json).1, Ok(reply.into()));
-    }
 }
 
 #[test]

@@ -37,6 +37,8 @@ const MESSAGES: [&str; LEVEL as usize] = [
     // Level 13 adds no message.
     "",
     include_str!("../tests/fixtures/messages-14.jsonl"),
+    // Level 15 adds no message.
+    "",
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

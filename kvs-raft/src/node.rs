@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use kvs_engine::feed::WatchedKeys;
 use kvs_engine::{Error, KvsEngine as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, Raft, RaftMetrics};
@@ -157,28 +156,10 @@ impl Node {
         }
     }
 
-    /// The lowest level among the members, unless the group has used the level `wanted`: then no older member can take
-    /// part. A missing member counts with the level that it has reported last; `None` if it has reported none.
-    #[expect(dead_code, reason = "it gates a new kind of entry, and this release adds none")]
-    pub(crate) fn group_level(&self, wanted: u32) -> Option<u32> {
-        if self.frontend.leadership.used_level() >= wanted {
-            return Some(wanted);
-        }
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        Self::lowest_level(&metrics, |address| self.network.last_level(address))
-    }
-
-    /// The lowest level of all voters and learners; `None` if `level_at` does not know the address of one.
-    pub(crate) fn lowest_level(metrics: &RaftMetrics<Types>, level_at: impl Fn(&str) -> Option<u32>) -> Option<u32> {
+    /// The lowest level of all voters and learners; `None` if one of them does not respond.
+    pub(crate) fn lowest_level(&self, metrics: &RaftMetrics<Types>) -> Option<u32> {
         let mut others = metrics.membership_config.membership().nodes().filter(|(member, _)| **member != metrics.id);
-        others.try_fold(LEVEL, |level, (_, at)| Some(level.min(level_at(&at.addr)?)))
-    }
-
-    /// The keys whose values a member may keep for a `watch`. A member of 0.9.0 does not report its prefixes.
-    pub(crate) fn watched_keys(&self) -> WatchedKeys {
-        let metrics = self.raft.metrics();
-        let level = Self::lowest_level(&metrics.borrow_watched(), |address| self.network.last_level(address));
-        if level == Some(LEVEL) { self.frontend.store.feed.watches.keys() } else { WatchedKeys::ALL }
+        others.try_fold(LEVEL, |level, (_, at)| Some(level.min(self.network.contact(&at.addr)?.hello.level())))
     }
 
     /// Starts the time of a round, for [`Hello::rounds_ms`].
@@ -220,7 +201,6 @@ impl Node {
             has_data: store.get().stats().keys > 0 || self.local().metadata().former_group.is_some(),
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
-            has_watched: !store.feed.watches.keys().is_empty(),
             is_damaged: self.local().damaged.is_set(),
             scrubbed_for: self.scrubbed_for.locked().clone(),
             voters,

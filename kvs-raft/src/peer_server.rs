@@ -27,7 +27,7 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncBufRead;
 use tokio::sync::mpsc;
 
-use crate::base::level;
+use crate::base::level::{self, FIRST_LEVEL};
 use crate::base::lock::Lock as _;
 use crate::base::platform::{Listener, Stream};
 use crate::base::tasks::{sleep, spawn, timeout};
@@ -99,7 +99,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
         Some(read) => read?,
         None => read_message(&mut reader, &mut line).await?,
     } {
-        if let Err(cause) = check_sender(&request, sender_level, node) {
+        if let Err(cause) = check_sender(&request, sender_level) {
             // The files of a snapshot may follow, so the connection ends here.
             drop(sender.send(refuse(cause)).await);
             break;
@@ -190,15 +190,13 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     Ok(())
 }
 
-/// Refuses the Raft messages of a member that may be too old. Otherwise it could become a leader that this member can't
+/// Refuses the Raft messages of a member that is too old. Otherwise it could become a leader that this member can't
 /// reach. `level` is from the `Hello` request of the connection.
-fn check_sender(request: &Request, level: Option<u32>, node: &Node) -> Result<(), String> {
-    let Some(sender) = request.raft_sender() else { return Ok(()) };
-    match level {
-        Some(level) => level::check(level).map_err(|cause| format!("the sender {cause}")),
-        None if node.network.is_new_enough(sender) => Ok(()),
-        None => Err("the sender is too old, or has not responded to a probe of this member".to_owned()),
+fn check_sender(request: &Request, level: Option<u32>) -> Result<(), String> {
+    if !request.is_of_raft() {
+        return Ok(());
     }
+    level::check(level.unwrap_or(FIRST_LEVEL)).map_err(|cause| format!("the sender {cause}"))
 }
 
 /// Reads until the other member closes the connection. Closing it with unread input would reset it, and drop the

@@ -53,7 +53,7 @@ pub(crate) enum Request {
     /// The first request on each connection, and the request of a probe.
     Hello {
         version: u32,
-        /// The level of the sender; `None` up to 0.9.0.
+        /// The level of the sender; `None` if it is too old.
         #[serde(skip_serializing_if = "Option::is_none")]
         level: Option<u32>,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -95,16 +95,12 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    /// The node id of the leader or the candidate that has sent a Raft message; `None` for other requests.
-    pub(crate) fn raft_sender(&self) -> Option<u64> {
-        let vote = match self {
-            Self::Append(request) => &request.vote,
-            Self::Vote(candidacy) | Self::PreVote(candidacy) => &candidacy.vote,
-            Self::TransferLeader(request) => request.from_leader(),
-            Self::Snapshot { vote, .. } => vote,
-            _ => return None,
-        };
-        Some(vote.leader_id().voted_for)
+    /// Whether the request is a Raft message of a leader or a candidate.
+    pub(crate) const fn is_of_raft(&self) -> bool {
+        matches!(
+            self,
+            Self::Append(_) | Self::Vote(_) | Self::PreVote(_) | Self::TransferLeader(_) | Self::Snapshot { .. }
+        )
     }
 }
 

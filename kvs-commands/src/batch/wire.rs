@@ -18,12 +18,9 @@ use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::rights::{Rights, Rules};
 use crate::rule_reader::read_rules;
 use crate::scope::Scope;
-use crate::table::messages::{NOTE, WANTS_REMOVALS};
-use crate::table::{self, flushes, keys::FLUSH_KEYS, listing};
+use crate::table::messages::NOTE;
+use crate::table::{self, flushes, listing};
 
-/// A member of 0.9.0 puts one of these words before a command that has an [atomic form](listing::atomic_form).
-const ATOMIC: &[u8] = b"ATOMIC";
-const REPORT: &[u8] = b"REPORT";
 /// Precedes the words of a script or a report whose client has limits, with the bits of its [`Scope`].
 const WITHIN: &[u8] = b"WITHIN";
 /// The first step of a batch that [needs](Command::needs_rules) the rules of its client, with their fields as JSON. It
@@ -156,9 +153,8 @@ fn read_step(step: WireStep<'_>) -> Option<ReadStep> {
 }
 
 fn command_of(database: u8, words: &[&[u8]]) -> Option<Command> {
-    let ([ATOMIC | REPORT, words @ ..] | words) = words;
     let name = *words.first().filter(|_| database < DATABASES)?;
-    let hidden = [DEPTH, FLUSH_KEYS, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD, WANTS_REMOVALS]
+    let hidden = [DEPTH, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD]
         .into_iter()
         .chain(flushes::ROWS)
         .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));

@@ -52,11 +52,7 @@ impl Shape {
         }
         match (self, result?) {
             (Self::Exists, Outcome::Number(_)) => Ok(Outcome::Stored(true)),
-            // A leader of 0.9.0 sends the value in place of its length.
-            (Self::Exists, Outcome::Value(value)) => Ok(Outcome::Stored(value.is_some())),
-            (Self::Length, Outcome::Value(Some(value))) => {
-                Ok(Outcome::Number(value.len().try_into().unwrap_or(i64::MAX)))
-            }
+            (Self::Exists, Outcome::Value(None)) => Ok(Outcome::Stored(false)),
             (Self::Found, Outcome::Stored(false)) => Err(Error::KeyNotFound),
             (Self::Done | Self::Found, _) => Ok(Outcome::Done),
             (_, outcome) => Ok(outcome),

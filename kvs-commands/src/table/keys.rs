@@ -3,7 +3,6 @@
 use kvs_engine::Kind;
 
 use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY, TWO_KEYS};
-use crate::channels::notifications::FLUSHED;
 use crate::draft::Draft;
 use crate::label::Label;
 use crate::row::{DELETE, Permission, READ, REMOVE, Row, WRITE, parent_row, row};
@@ -13,10 +12,6 @@ use crate::value::{Failure, OK, Result, Value};
 const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
 /// `MEMORY USAGE` reads at least this many leaves of a collection. A leaf has about 50 short elements.
 const SAMPLED_LEAVES: usize = 64;
-
-/// Removes some keys for a flush, without the notification `del`. Only a group with a member of 0.9.0 uses it.
-pub(crate) const FLUSH_KEYS: &Row =
-    &row("flushkeys", -2, REMOVE, ALL_KEYS, del, "Removes keys for a flush.").event(b'g', FLUSHED);
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[

@@ -51,17 +51,6 @@ pub(super) const ROWS: &[Row] = &[
 pub(crate) const NOTE: &Row =
     &row("note channel message", 3, PUBLISH, NO_KEY, note, "Writes a note into the log.").needs(NO_DATABASE);
 
-/// Returns whether a subscriber on any member may wait for the notification `del`. Only a member of 0.9.0 sends it.
-pub(crate) const WANTS_REMOVALS: &Row = &row(
-    "wantsremovals",
-    1,
-    INSPECT,
-    NO_KEY,
-    |draft, _| Ok(Value::flag(draft.notified.has(b'g'))),
-    "Returns whether removals cause notifications.",
-)
-.needs(NO_DATABASE);
-
 /// `PING` of a subscriber in RESP2. Its reply has the shape of a message.
 const SUBSCRIBER_PING: &Row =
     &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.").heartbeat();

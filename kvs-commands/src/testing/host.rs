@@ -134,7 +134,7 @@ impl TestHost {
         let sent = step.to_batch(Arc::default()).to_json();
         let batch = Batch::from_json(&sent, Arc::default()).expect("a batch can be read back");
         let outcome = run_batch(&self.store.engine, batch.with_channels(self.channels())).expect("memory has room");
-        assert!(matches!(FlushReply::of(outcome), Ok(Some(reply)) if !reply.is_refusal()), "{step:?}");
+        assert!(matches!(FlushReply::of(outcome), Ok(reply) if !reply.is_refusal()), "{step:?}");
     }
 }
 

@@ -73,8 +73,7 @@ pub trait Program: Send + Sync + 'static {
     /// Sets the [attempt](Self::attempt).
     fn set_attempt(&mut self, _attempt: Attempt) {}
 
-    /// The [stamps](super::stamps) that a forwarded program carries: one for each watched key of a transaction, and an
-    /// empty list for a `WATCH`, which asks for them.
+    /// The [stamps](super::stamps) that a forwarded program carries: one for each watched key of a transaction.
     fn stamps(&self) -> Option<&[u64]> {
         None
     }

@@ -7,11 +7,11 @@ use std::fmt;
 
 use kvs_protocol::release::OLDEST_RELEASE;
 
-/// The level of this member.
-pub(crate) const LEVEL: u32 = 14;
+/// The level of this member. A gate compares with a constant that names its release instead, because this one grows.
+pub(crate) const LEVEL: u32 = 15;
 /// The lowest level of a member that this one works with: that of [`OLDEST_RELEASE`].
-pub(crate) const OLDEST_LEVEL: u32 = 13;
-/// The level of a member whose `Hello` reports none.
+pub(crate) const OLDEST_LEVEL: u32 = 14;
+/// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 
 // The levels that have added a kind of entry. The applied position records the highest one that a group has used.

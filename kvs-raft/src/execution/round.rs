@@ -69,7 +69,6 @@ impl Round {
         };
         let view = View {
             cache: (&store, if space.is_ok() { Writing::Patches } else { Writing::Images }),
-            watched_keys: &|| node.watched_keys(),
             fence: &node.frontend.store.fence(),
             feed: &node.frontend.store.feed,
             read: |key: &[u8], wants_value| match overlay.get(key) {

@@ -60,8 +60,7 @@ impl Health {
                 Some(index) => metrics.last_log_index.unwrap_or(0).saturating_sub(index),
                 None => node.frontend.leadership.lag(),
             },
-            level: Node::lowest_level(&metrics, |at| Some(node.network.contact(at)?.hello.level()))
-                .unwrap_or(FIRST_LEVEL),
+            level: node.lowest_level(&metrics).unwrap_or(FIRST_LEVEL),
             problem: node.problem.locked().clone().or_else(|| node.awaits_majority().then(|| FOUNDING.to_owned())),
             unreachable: node.network.unreachable(),
             peers: peers.collect(),

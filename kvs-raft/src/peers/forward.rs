@@ -17,7 +17,6 @@ use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
 use super::read_link::ReadLink;
-use crate::base::level::OLDEST_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::platform;
 use crate::base::tasks::{Task, sleep};
@@ -92,13 +91,12 @@ impl Forwarder {
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
         let follower = self.metrics.borrow_watched().id;
-        let level = self.network.last_level(address).unwrap_or(OLDEST_LEVEL);
-        connection.reads.send(&mut batch, level, follower, self.frontend.store.local.term());
+        connection.reads.send(&mut batch, follower, self.frontend.store.local.term());
         if batch.is_empty() {
             return Ok(());
         }
         batch.waive_receipts(&self.frontend.queue.open_reads);
-        let (line, count) = encode(&batch, level, &mut connection.attachments);
+        let (line, count) = encode(&batch, &mut connection.attachments);
         self.frontend.queue.requeue_after(&mut batch, count);
         let sent = {
             let mut in_flight = connection.in_flight.locked();
@@ -154,7 +152,7 @@ impl Forwarder {
 
 /// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit). Returns their number
 /// too.
-fn encode(batch: &PendingBatch, level: u32, sent: &mut Attachments) -> (Vec<u8>, usize) {
+fn encode(batch: &PendingBatch, sent: &mut Attachments) -> (Vec<u8>, usize) {
     let mut line = br#"{"submit":["#.to_vec();
     let mut count = 0;
     for (work, waives_receipt) in batch.with_waivers() {
@@ -165,9 +163,9 @@ fn encode(batch: &PendingBatch, level: u32, sent: &mut Attachments) -> (Vec<u8>,
             line.push(b',');
         }
         if waives_receipt {
-            work::encode_without_receipt(work, level, sent, &mut line);
+            work::encode_without_receipt(work, sent, &mut line);
         } else {
-            work::encode(work, level, sent, &mut line);
+            work::encode(work, sent, &mut line);
         }
         count += 1;
     }
@@ -194,7 +192,7 @@ mod tests {
     }
 
     fn encode(batch: &PendingBatch) -> (String, usize) {
-        let (line, count) = super::encode(batch, OLDEST_LEVEL, &mut Attachments::default());
+        let (line, count) = super::encode(batch, &mut Attachments::default());
         (String::from_utf8(line).unwrap(), count)
     }
 
@@ -203,16 +201,12 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_of_the_previous_release_is_asked_for_a_value_in_place_of_its_length() {
+    fn a_leader_is_asked_for_the_length_of_a_value() {
         simulate(0, async {
             let length =
                 Operation::Update { key: b"k".into(), condition: Expected::Anything, action: Action::ReadLength };
-            let batch = queue_of([Work::Operation(length)]).next_batch().await.unwrap();
-            let line_for =
-                |level| String::from_utf8(super::encode(&batch, level, &mut Attachments::default()).0).unwrap();
-
-            assert_eq!(line_for(OLDEST_LEVEL), "{\"submit\":[{\"get\":{\"key\":\"k\"}}]}\n");
-            assert!(line_for(OLDEST_LEVEL + 1).contains("readLength"));
+            let (line, _) = encode(&queue_of([Work::Operation(length)]).next_batch().await.unwrap());
+            assert!(line.contains("readLength"), "{line}");
         });
     }
 

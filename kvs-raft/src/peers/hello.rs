@@ -50,9 +50,6 @@ pub(crate) struct Hello {
     /// The keyspace notifications that the member's clients want; `None` if they want none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) subscriptions: Option<Subscriptions>,
-    /// Whether the member keeps values for a `watch`. Only a leader of 0.9.0 reads this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_watched: bool,
     /// Whether the member has found damage in its data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_damaged: bool,

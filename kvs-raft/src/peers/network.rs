@@ -89,16 +89,6 @@ impl Network {
         refusal.map_or(Ok(()), Err)
     }
 
-    /// Whether the probes show that the member `node` is not too old. The requests of 0.9.0 name no level, like those of
-    /// older releases.
-    pub(crate) fn is_new_enough(&self, node: u64) -> bool {
-        let routes = self.routes.locked();
-        let has_passed = routes.values().filter_map(|route| route.last_contact()).any(|it| it.hello.node == node);
-        // A member that joins does not probe a leader that is about to leave the group.
-        let is_unlisted = || routes.values().all(|route| route.last_contact().is_some());
-        has_passed || is_unlisted()
-    }
-
     /// The last probe of an address, if it succeeded.
     pub(crate) fn contact(&self, address: &str) -> Option<Arc<Contact>> {
         self.routes.locked().get(address)?.report()?.ok()
@@ -107,11 +97,6 @@ impl Network {
     /// The last entry of the member `node` at `address`, if its last probe succeeded.
     pub(crate) fn last_entry(&self, address: &str, node: u64) -> Option<EntryId> {
         self.contact(address).filter(|contact| contact.hello.node == node)?.hello.last_entry
-    }
-
-    /// The level that the member at `address` has reported last, even if it does not respond now.
-    pub(crate) fn last_level(&self, address: &str) -> Option<u32> {
-        self.routes.locked().get(address)?.last_contact().map(|contact| contact.hello.level())
     }
 
     /// The address and the id of each other member that is not silent.

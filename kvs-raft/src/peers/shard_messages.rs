@@ -14,7 +14,7 @@ pub(crate) struct Envelope {
     /// See [`Record::store`]; 0 if the sender has no record yet.
     pub(crate) store: u64,
     pub(crate) shard: u32,
-    /// The level of the sender; `None` up to 0.9.0.
+    /// The level of the sender; `None` if it is too old.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) level: Option<u32>,
     pub(crate) request: Ask,
@@ -74,7 +74,7 @@ pub(crate) struct Report {
     /// Whether a group without a record takes the slots that the map gives it, because a user has given up their keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_forfeited: bool,
-    /// The level of the leader; `None` up to 0.9.0. A link begins with a report, so a later release can refuse this one.
+    /// The level of the leader. A link begins with a report, so a later release can refuse this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) level: Option<u32>,
 }

@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use kvs_engine::feed::WatchedKeys;
 use kvs_engine::log::FramedLog;
 use kvs_engine::{Completion, Content, Draft, Error, KvStore, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::{Notify, oneshot};
@@ -104,7 +103,6 @@ impl Frontend {
         let view = View {
             fence: &conditions.fence,
             cache: (&store, Writing::Nothing),
-            watched_keys: &WatchedKeys::default,
             feed: &self.store.feed,
             read,
             list,

@@ -6,17 +6,16 @@ use std::io;
 use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
-use kvs_engine::feed::{Feed, WatchedKeys};
+use kvs_engine::feed::Feed;
 use kvs_engine::{
-    Action, Admission, Attempt, Content, Counting, Draft, Error, Hold, KeyPage, KnownSource, KvStore, Limits, Listed,
-    Operation, Paged, Program, Result, Round, Watchers, Work, Writing,
+    Admission, Attempt, Content, Counting, Draft, Error, Hold, KeyPage, KnownSource, KvStore, Limits, Listed, Paged,
+    Program, Result, Round, Watchers, Work, Writing,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
-use crate::base::level::LEVEL;
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
@@ -57,8 +56,6 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
     /// The store whose cache the round uses, and how it writes pages.
     pub(crate) cache: (&'f KvStore, Writing),
-    /// The keys whose values a member may keep for a `watch`.
-    pub(crate) watched_keys: &'f dyn Fn() -> WatchedKeys,
     pub(crate) feed: &'f Feed,
     pub(crate) read: R,
     pub(crate) list: L,
@@ -85,7 +82,6 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
         let Self {
             fence,
             cache: (store, writing),
-            watched_keys,
             feed,
             mut read,
             list,
@@ -139,7 +135,8 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
                 let mut draft = Draft::new(&mut source, limits, now);
                 store.share_cache(&mut draft, writing);
                 draft.serve_clients(&feed.stamps, &feed.flushes);
-                Round::run(draft, Watchers { are_of_group: true, keys: watched_keys }, works, admit, is_late)
+                let watchers = Watchers { are_of_group: true, keys: &|| feed.watches.keys() };
+                Round::run(draft, watchers, works, admit, is_late)
             })
         });
         drop(source);
@@ -147,12 +144,9 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
     }
 }
 
-/// Appends the JSON in which a member forwards the work to a leader with this level.
-pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
+/// Appends the JSON in which a member forwards the work to its leader.
+pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
     let written = match work {
-        Work::Operation(Operation::Update { key, action: Action::ReadLength, .. }) if level < LEVEL => {
-            serde_json::to_writer(to, &Operation::Get { key: key.clone() })
-        }
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
             let client = program.client();
@@ -168,9 +162,9 @@ pub(crate) fn encode(work: &Work, level: u32, sent: &mut Attachments, to: &mut V
 }
 
 /// Like [`encode`], for a read that gets no receipt.
-pub(crate) fn encode_without_receipt(read: &Work, level: u32, sent: &mut Attachments, to: &mut Vec<u8>) {
+pub(crate) fn encode_without_receipt(read: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
     to.extend_from_slice(WITHOUT_RECEIPT.as_bytes());
-    encode(read, level, sent, to);
+    encode(read, sent, to);
     to.push(b'}');
 }
 

@@ -10,7 +10,7 @@ use kvs_protocol::shards::{Map, Move, Slots};
 use openraft::Instant as _;
 
 use super::leader::{Failure, Leader, Result};
-use crate::base::level::{self, LEVEL};
+use crate::base::level::{self, FIRST_LEVEL, LEVEL};
 use crate::base::platform::{self, random};
 use crate::base::tasks::Instant;
 use crate::node::Node;
@@ -34,8 +34,7 @@ pub(crate) async fn serve(node: Arc<Node>, envelope: Envelope) -> std::result::R
 }
 
 async fn answer(node: &Arc<Node>, Envelope { store, shard, level, request }: Envelope) -> Result<Answer> {
-    // A shard of 0.9.0 names no level.
-    if let Some(Err(cause)) = level.map(level::check) {
+    if let Err(cause) = level::check(level.unwrap_or(FIRST_LEVEL)) {
         return Err(Failure::Interrupted(format!("the sender {cause}")));
     }
 

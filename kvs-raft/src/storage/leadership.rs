@@ -6,7 +6,7 @@
 //! store. The confirmation proves that no other leader had accepted a write when the read arrived.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::base::lock::Lock as _;
@@ -26,8 +26,6 @@ pub(crate) struct Leadership {
     /// The term and the index of the last applied entry.
     applied_term: AtomicU64,
     applied_index: AtomicU64,
-    /// The highest level that an applied entry has needed; 0 if all members could apply all entries.
-    used_level: AtomicU32,
     /// The last entry in the log, or else the last purged one.
     logged: Mutex<Option<EntryId>>,
     /// The leader's commit index, as of its last message.
@@ -57,14 +55,6 @@ impl Leadership {
         while self.applied_index() < index {
             sleep(Duration::from_millis(1)).await;
         }
-    }
-
-    pub(crate) fn record_used_level(&self, level: Option<u32>) {
-        self.used_level.store(level.unwrap_or(0), Ordering::Relaxed);
-    }
-
-    pub(crate) fn used_level(&self) -> u32 {
-        self.used_level.load(Ordering::Relaxed)
     }
 
     /// Records the end of the log.

@@ -358,12 +358,11 @@ impl State {
     }
 
     /// Publishes the position of the store.
-    fn record(&self, Position { term, index, at, level, seal }: Position) {
+    fn record(&self, Position { term, index, at, seal, .. }: Position) {
         self.store.ownership.set_seal(seal.map(|seal| seal.to));
         // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
         // expiry time that has already passed for the group.
         self.store.options.clock.advance_to(at);
-        self.leadership.record_used_level(level);
         self.leadership.record_applied(term, index);
     }
 

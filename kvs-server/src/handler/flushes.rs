@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_commands::{Batch, Channels, FlushReply, FlushStep, Scripts, wire_error};
-use kvs_engine::database::{DATABASES, split, stored_key};
+use kvs_engine::database::{DATABASES, split};
 use kvs_engine::flushes::FlushState;
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
-use kvs_engine::{Backend, Mutation, Operation, Scan};
+use kvs_engine::{Backend, Scan};
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::own_batch::run_batch;
@@ -48,17 +48,14 @@ impl Flushes {
     pub(super) fn remove(self: &Arc<Self>, database: Option<u8>, prefix: &[u8]) -> Result<()> {
         let lease = Lease::new(self);
         let begin = FlushStep::Begin { id: lease.id, database, prefix };
-        let mut begun = self.send(begin)?;
-        while begun.is_some_and(FlushReply::is_refusal) {
+        while self.send(begin)?.is_refusal() {
             std::thread::sleep(RETRY);
-            begun = self.send(begin)?;
         }
 
         // Like a loop of DEL, a removal by prefix is reported to subscribers.
         let is_quiet = prefix.is_empty();
-        self.visit_pages(database, prefix, |database, keys| match begun {
-            Some(_) => self.sweep(FlushStep::Sweep { id: lease.id, is_quiet, database, keys }),
-            None => self.remove_under_older_leader(is_quiet, database, keys),
+        self.visit_pages(database, prefix, |database, keys| {
+            self.sweep(FlushStep::Sweep { id: lease.id, is_quiet, database, keys })
         })?;
         self.store.flush().map_err(|error| wire_error(&error))
     }
@@ -69,7 +66,7 @@ impl Flushes {
         loop {
             let before = FlushState::Idle(self.last_idle(database).load(Ordering::Acquire));
             let result = read()?;
-            if self.send(FlushStep::State { database })?.is_none_or(|after| after.state() == before) {
+            if self.send(FlushStep::State { database })?.state() == before {
                 return Ok(result);
             }
             _pause = Some(self.pause(database)?);
@@ -79,14 +76,13 @@ impl Flushes {
     /// Waits until no flush of a database is running. The next one then waits for the result, but only for some seconds.
     pub(super) fn pause(self: &Arc<Self>, database: Option<u8>) -> Result<Lease> {
         let lease = Lease::new(self);
-        while let Some(reply) = self.send(FlushStep::Pause { id: lease.id, database })? {
-            if let FlushState::Idle(number) = reply.state() {
+        loop {
+            if let FlushState::Idle(number) = self.send(FlushStep::Pause { id: lease.id, database })?.state() {
                 self.last_idle(database).store(number, Ordering::Release);
-                break;
+                return Ok(lease);
             }
             std::thread::sleep(RETRY);
         }
-        Ok(lease)
     }
 
     fn last_idle(&self, database: Option<u8>) -> &AtomicU64 {
@@ -124,25 +120,14 @@ impl Flushes {
     }
 
     fn sweep(&self, step: FlushStep<'_>) -> Result<()> {
-        if self.send(step)?.is_none_or(FlushReply::is_refusal) {
+        if self.send(step)?.is_refusal() {
             return Err(WireError::new(ErrorCode::OutcomeUnknown, INTERRUPTED));
         }
         Ok(())
     }
 
-    /// A leader of 0.9.0 hides no keys, so they go one batch at a time.
-    fn remove_under_older_leader(&self, is_quiet: bool, database: u8, keys: &[&[u8]]) -> Result<()> {
-        if is_quiet && !keys.is_empty() && self.channels.reports_removals() {
-            let outcome = self.run(Batch::of_flush(database, keys, Arc::clone(&self.scripts)))?;
-            return Batch::check(outcome).map_err(WireError::from);
-        }
-        let remove = |key: &&[u8]| Mutation::Remove { key: stored_key(database, key).into_owned() };
-        let removal = Operation::Batch(keys.iter().map(remove).collect());
-        self.store.execute(removal).map(drop).map_err(|error| wire_error(&error))
-    }
-
     /// See [`FlushReply::of`].
-    fn send(&self, step: FlushStep<'_>) -> Result<Option<FlushReply>> {
+    fn send(&self, step: FlushStep<'_>) -> Result<FlushReply> {
         let outcome = self.run(step.to_batch(Arc::clone(&self.scripts)))?;
         FlushReply::of(outcome).map_err(WireError::from)
     }

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use crate::group::{Members, wait_for};
 
-const LEVEL_OF_0_8: u32 = 12;
-const LEVEL_OF_0_9: u32 = 13;
+const TOO_OLD_LEVEL: u32 = 13;
+const PREVIOUS_LEVEL: u32 = 14;
 
 /// Answers each request at the address of a member with a `Hello`. The node id is the member's number.
 fn start_fake(members: &Members, number: usize, level: Option<u32>) {
@@ -76,9 +76,9 @@ fn is_reported(store: &ReplicatedStore, address: &str) -> bool {
 #[test]
 fn a_starting_member_exits_before_it_writes_a_file_if_another_one_is_too_old() {
     // The first release with members reports no level.
-    for level in [Some(LEVEL_OF_0_8), None] {
+    for level in [Some(TOO_OLD_LEVEL), None] {
         let members = Members::new(3);
-        start_fake(&members, 1, Some(LEVEL_OF_0_9));
+        start_fake(&members, 1, Some(PREVIOUS_LEVEL));
         start_fake(&members, 2, level);
 
         let message = open(&members).err().unwrap().to_string();
@@ -93,7 +93,7 @@ fn a_starting_member_exits_before_it_writes_a_file_if_another_one_is_too_old() {
 fn an_old_member_does_not_keep_an_upgraded_majority_from_starting() {
     let members = Members::new(3);
     start_fake(&members, 1, Some(u32::MAX));
-    start_fake(&members, 2, Some(LEVEL_OF_0_8));
+    start_fake(&members, 2, Some(TOO_OLD_LEVEL));
 
     let store = open(&members).unwrap();
     wait_for("the old member is reported", || is_reported(&store, &members.addresses[2]));
@@ -109,34 +109,23 @@ fn a_running_member_refuses_the_raft_messages_of_an_old_one() {
         assert_refused(&members, None, &message);
     }
 
-    start_fake(&members, 1, Some(LEVEL_OF_0_9));
-    start_fake(&members, 2, Some(LEVEL_OF_0_8));
+    start_fake(&members, 1, Some(PREVIOUS_LEVEL));
+    start_fake(&members, 2, Some(TOO_OLD_LEVEL));
     wait_for("both members are probed", || {
         is_reported(&store, &members.addresses[2]) && store.report().peers.len() == 1
     });
     for message in raft_messages(2) {
         assert_refused(&members, None, &message);
-        assert_refused(&members, Some(LEVEL_OF_0_8), &message);
+        assert_refused(&members, Some(TOO_OLD_LEVEL), &message);
     }
-    let envelope = json!({"shard": {"store": 0, "shard": 0, "level": LEVEL_OF_0_8, "request": "report"}});
-    assert_refused(&members, None, &envelope);
+    for level in [Some(TOO_OLD_LEVEL), None] {
+        let envelope = json!({"shard": {"store": 0, "shard": 0, "level": level, "request": "report"}});
+        assert_refused(&members, None, &envelope);
+    }
     assert_eq!(store.status().term, 0);
 
     let [_, vote, append, ..] = raft_messages(1);
-    assert_eq!(ask(&members, None, &vote)["vote"]["vote_granted"], true);
-    assert_eq!(ask(&members, None, &append), json!({"append": "Success"}));
-    store.close().unwrap();
-}
-
-#[test]
-fn a_joining_member_follows_a_leader_of_0_9_that_its_list_lacks() {
-    let members = Members::new(3);
-    start_fake(&members, 1, Some(LEVEL_OF_0_9));
-    start_fake(&members, 2, Some(LEVEL_OF_0_9));
-    let store = open(&members).unwrap();
-    wait_for("both members are probed", || store.report().peers.len() == 2);
-
-    let [_, _, append, ..] = raft_messages(3);
-    assert_eq!(ask(&members, None, &append), json!({"append": "Success"}));
+    assert_eq!(ask(&members, Some(PREVIOUS_LEVEL), &vote)["vote"]["vote_granted"], true);
+    assert_eq!(ask(&members, Some(PREVIOUS_LEVEL), &append), json!({"append": "Success"}));
     store.close().unwrap();
 }

@@ -19,25 +19,21 @@ const MAX_PREFIXES: usize = 256;
 /// The stored keys whose values a watcher may need.
 #[derive(Debug, Clone, Default)]
 pub struct WatchedKeys {
-    are_all: bool,
     prefixes: Vec<Arc<[u8]>>,
 }
 
 impl WatchedKeys {
-    /// All keys, for a group whose watches are not known.
-    pub const ALL: Self = Self { are_all: true, prefixes: Vec::new() };
-
     /// Whether there is no such key.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        !self.are_all && self.prefixes.is_empty()
+        self.prefixes.is_empty()
     }
 
     /// Whether a stored key is among them.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
         let covers = |prefix: &Arc<[u8]>| key.starts_with(prefix) && split(key).0 == split(prefix).0;
-        self.are_all || self.prefixes.iter().any(covers)
+        self.prefixes.iter().any(covers)
     }
 }
 
@@ -88,7 +84,7 @@ impl Watches {
             return WatchedKeys::default();
         }
         forget_ended(&mut interests, now());
-        WatchedKeys { are_all: false, prefixes: interests.keys().cloned().collect() }
+        WatchedKeys { prefixes: interests.keys().cloned().collect() }
     }
 
     /// Adds to the number of running watches, and starts the kept time again. Returns the prefix as it is listed.
