@@ -32,12 +32,12 @@ fn open(members: &Members, options: Options) -> ReplicatedStore {
     store
 }
 
-/// Sends a request as another member would.
+/// Sends a request as a member of a later release would.
 fn call(members: &Members, request: &Value) -> Value {
-    let (mut stream, mut line) = (TcpStream::connect(&members.addresses[0]).unwrap(), String::new());
-    writeln!(stream, "{request}").unwrap();
-    BufReader::new(stream).read_line(&mut line).unwrap();
-    serde_json::from_str(&line).unwrap()
+    let mut stream = TcpStream::connect(&members.addresses[0]).unwrap();
+    let hello = json!({"hello": {"version": 1, "level": u32::MAX}});
+    writeln!(stream, "{hello}\n{request}").unwrap();
+    serde_json::from_str(&BufReader::new(stream).lines().nth(1).unwrap().unwrap()).unwrap()
 }
 
 #[test]
