@@ -208,6 +208,26 @@ fn each_write_is_restored_from_a_bucket() {
 }
 
 #[test]
+fn a_restore_to_a_time_during_a_flush_has_all_keys_or_none() {
+    const KEYS: usize = 4_000;
+    const STEPS: u64 = 4;
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let fill = format!("for key = 1, {KEYS} do redis.call('SET', key, 1) end");
+    assert_eq!(server.run(["redis", "EVAL", &fill, "0"]).code, Some(0));
+    let _archiver = scene.archive(&server, "1d");
+
+    let began = time::now();
+    server.succeed("redis FLUSHALL");
+    let took = time::now() + 1 - began;
+    scene.wait_until_archived();
+    let keys_at = |step| scene.restored(&Until::Time(began + took * step / STEPS).to_string()).len();
+    let mut counts: Vec<usize> = (0..=STEPS).map(keys_at).collect();
+    counts.dedup();
+    assert_eq!(counts, [KEYS, 0]);
+}
+
+#[test]
 fn a_restore_in_place_can_be_undone() {
     let scene = Scene::new(None);
     let replace = |server: Server, point: &str| {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream, TRIMMED_FIELDS};
 use kvs_engine::database::{DatabaseStats, OWN, is_internal, split};
-use kvs_engine::flushes::DraftFlushes;
+use kvs_engine::flushes::Flush;
 use kvs_engine::{
     Action, ChangedKey, Content, Error, Expected, Held, KeyPage, Kind, OpenString, Operation, Outcome, Source as _,
 };
@@ -133,14 +133,14 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(self.keys.stamps.watch(key))
     }
 
-    pub(crate) fn flushes(&mut self) -> &mut DraftFlushes {
-        &mut self.keys.flushes
+    /// See [`kvs_engine::Draft::is_flushing`].
+    pub(crate) fn is_flushing(&self, database: Option<u8>) -> bool {
+        self.keys.is_flushing(database)
     }
 
-    /// See [`kvs_engine::Draft::sweep`].
-    pub(crate) fn sweep(&mut self, key: &Key) -> Result<()> {
-        let key = self.permitted(key)?;
-        Ok(self.keys.sweep(key)?)
+    /// See [`kvs_engine::Draft::begin_flush`].
+    pub(crate) fn begin_flush(&mut self, flush: Flush) -> Result<Option<u64>> {
+        Ok(self.keys.begin_flush(flush)?)
     }
 
     /// See [`kvs_engine::Draft::touch`].

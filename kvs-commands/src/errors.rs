@@ -48,7 +48,7 @@ fn code_of(error: &Error) -> ErrorCode {
         | Error::ReadOnly { .. } => ErrorCode::WrongValue,
         Error::NotSupported { .. } => ErrorCode::NotSupported,
         Error::NoSpace => ErrorCode::NoSpace,
-        Error::TooManyFiles => ErrorCode::Busy,
+        Error::TooManyFiles | Error::FlushLater { .. } => ErrorCode::Busy,
         Error::NoLeader | Error::Overtaken => ErrorCode::NoLeader,
         Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         Error::Closed => ErrorCode::ShuttingDown,

@@ -2,15 +2,21 @@
 
 use std::sync::Arc;
 
+use kvs_engine::Outcome;
+use kvs_engine::flushes::Flush;
+use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 
 use crate::batch::Batch;
 use crate::command::Command;
+use crate::encoding::unwrap;
 use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::holds::{Queue, Receipt};
 use crate::lua::Scripts;
 use crate::table;
+use crate::table::flushes::{ALL_DATABASES, FLUSH, during_upgrade};
 use crate::table::messages::NOTE;
+use crate::value::Result;
 
 impl Batch {
     /// A batch that only publishes a note.
@@ -18,6 +24,28 @@ impl Batch {
     pub fn of_note(channel: &[u8], payload: &[u8]) -> Self {
         let command = Command::new(NOTE, 0, &[NOTE.name.as_bytes(), channel, payload]);
         Self::of_command(command, Version::Two, Arc::default())
+    }
+
+    /// A batch that begins a flush. See [`has_flushed`](Self::has_flushed).
+    #[must_use]
+    pub fn of_flush(Flush { id, database, prefix }: &Flush) -> Self {
+        let id = id.cast_signed().to_string();
+        let database = database.map_or_else(|| ALL_DATABASES.to_owned(), |number| number.to_string());
+        let words = [FLUSH.name.as_bytes(), id.as_bytes(), database.as_bytes(), prefix];
+        Self::of_command(Command::new(FLUSH, 0, &words), Version::Two, Arc::default())
+    }
+
+    /// Reads the outcome of a flush: `false` if another flush of its databases is running.
+    ///
+    /// # Errors
+    /// The error of the flush.
+    pub fn has_flushed(outcome: Outcome) -> Result<bool> {
+        match unwrap(outcome) {
+            Ok(reply) => Ok(reply == b":1\r\n"),
+            // A leader of 0.10.0 lacks the command.
+            Err(failure) if failure.code == ErrorCode::NotSupported => Err(during_upgrade()),
+            Err(failure) => Err(failure),
+        }
     }
 
     /// A batch that deletes the holds of jobs that have reached their workers. Neighbours of one queue share a command.

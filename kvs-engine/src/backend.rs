@@ -20,6 +20,7 @@ use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
+use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
 use crate::execution::round::Work;
 use crate::interface::backup_summary::Backup;
@@ -86,11 +87,11 @@ pub trait Backend: KvsEngine {
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)>;
 
     /// The keys that a database has at one moment during the call, in no order; `None` if they don't
-    /// [fit](Listing::fits). Writes go on meanwhile. The result includes the keys that a running [`FLUSHDB`](crate::flushes) hides.
+    /// [fit](Listing::fits). Writes go on meanwhile.
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>>;
 
     /// The number of keys in one [database](crate::database), or else in all. Blocks until the writes of all counted
-    /// keys are durable.
+    /// keys are durable. Like all statistics, it includes the keys that a [flush](Self::flushes) hides.
     fn count(&self, database: Option<u8>) -> Result<u64>;
 
     /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting
@@ -103,7 +104,14 @@ pub trait Backend: KvsEngine {
     /// The durable changes and messages of the store; `None` if the engine does not report them.
     fn feed(&self) -> Option<Arc<Feed>>;
 
+    /// The flushes that this process has applied. The call is cheap.
+    fn flushes(&self) -> Arc<Flushes>;
+
     // Upkeep.
+
+    /// Removes some of the keys that each running flush hides, and ends the flushes that hide no more. Returns whether
+    /// the next call has more to do. In a group, only the leader sweeps, but each member must call this after a flush.
+    fn sweep_flushes(&self) -> Result<bool>;
 
     /// The error that stopped the engine from acknowledging operations, if any. The library never ends the process; the
     /// server exits when this method returns an error.

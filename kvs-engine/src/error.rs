@@ -164,6 +164,13 @@ pub enum Error {
     #[error("CLUSTERDOWN the slot is being handed over; try again")]
     SlotArriving,
 
+    /// The group can't begin a flush at present. The caller must try again later.
+    #[error("cannot flush now: {reason}")]
+    FlushLater {
+        /// What the flush must wait for, with the advice to try again.
+        reason: Cow<'static, str>,
+    },
+
     /// The keys are in several slots. The caller must give them one hash tag.
     #[error("CROSSSLOT Keys in request don't hash to the same slot")]
     CrossSlot,

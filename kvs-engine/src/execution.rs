@@ -2,9 +2,11 @@
 
 pub(crate) mod announce;
 pub mod cache;
+pub(crate) mod cause;
 pub(crate) mod draft;
 pub mod expired_fields;
 pub mod feed;
+pub(crate) mod flush_step;
 pub mod flushes;
 pub(crate) mod listings;
 pub mod moving;

@@ -34,6 +34,8 @@ mod direct_read;
 pub(crate) mod directory;
 mod eviction;
 mod expiry;
+mod flush_records;
+mod flush_sweeper;
 mod headroom;
 pub(crate) mod index;
 mod key_locks;

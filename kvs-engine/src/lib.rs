@@ -82,6 +82,7 @@ pub use execution::draft::{
 };
 pub use execution::expired_fields;
 pub use execution::feed;
+pub use execution::flush_step::FlushStep;
 pub use execution::flushes;
 pub use execution::listings::Listing;
 pub use execution::moving;

@@ -69,6 +69,17 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.raise_version(version))
     }
 
+    /// Keeps older programs from opening the log. Call it before appending the record of a flush.
+    pub(crate) fn mark_flush(&self) -> Result<()> {
+        self.checked(self.segments.mark_flush())
+    }
+
+    /// Lets older programs open the log again. `marks` is the value of [`SegmentManager::flush_marks`] at a moment
+    /// without a record, and the log must have been fsynced since.
+    pub(crate) fn unmark_flush(&self, marks: u64) -> Result<()> {
+        self.checked(self.segments.unmark_flush(marks))
+    }
+
     /// The loop of the thread that prepares and seals segments. Ends when the log is closed or poisoned.
     ///
     /// This thread must never take an index lock, or it could deadlock. An append may hold a shard's lock while it

@@ -10,8 +10,9 @@ use crate::collection::Trim;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
-use crate::execution::draft::{Draft, Held, Listed, version_of};
-use crate::execution::feed::Feed;
+use crate::execution::draft::{Draft, Effects, Held, Listed, version_of};
+use crate::execution::feed::{Event, Feed};
+use crate::execution::flushes::{CurrentFlushes, Flush, Flushes};
 use crate::execution::listings::{ExistsUntil, Listing};
 use crate::execution::program::{Program, run_within_limits};
 use crate::execution::round::Work;
@@ -35,6 +36,7 @@ pub struct MemoryEngine {
     limits: Limits,
     clock: Clock,
     feed: StdArc<Feed>,
+    flushes: StdArc<CurrentFlushes>,
 }
 
 #[derive(Debug, Default)]
@@ -103,15 +105,26 @@ impl MemoryEngine {
         act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
         completion: Completion,
     ) -> (Completion, Result<Outcome>) {
+        let (result, effects) = self.run_on_draft(state, now, act);
+        let events = effects.and_then(|effects| match effects.flush.clone() {
+            Some(flush) => self.carry_out(state, now, &flush, effects),
+            None => Ok(self.store(state, effects)),
+        });
+        match events {
+            Ok(events) => announce(&self.feed, events, completion, result),
+            Err(error) => (completion, Err(error)),
+        }
+    }
+
+    fn run_on_draft<T>(&self, state: &State, now: u64, act: impl FnOnce(&mut Draft<'_>) -> T) -> (T, Result<Effects>) {
         let read = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
         let mut source = Listed::new(read, |_| Ok(state.entries.keys().cloned().collect()));
         let mut draft = Draft::new(&mut source, self.limits, now);
-        draft.serve_clients(&self.feed.stamps, &self.feed.flushes);
-        let result = act(&mut draft);
-        let effects = match draft.finish() {
-            Ok(effects) => effects,
-            Err(error) => return (completion, Err(error)),
-        };
+        draft.serve_clients(&self.feed.stamps, None);
+        (act(&mut draft), draft.finish())
+    }
+
+    fn store(&self, state: &mut State, effects: Effects) -> Vec<Event> {
         let events = self.feed.events_of(&effects.changes, &effects.expired, &effects.messages);
         self.feed.listings.note(effects.changes.iter().map(ExistsUntil::after));
         for (key, held) in effects.changes {
@@ -121,7 +134,21 @@ impl MemoryEngine {
                 None => state.entries.remove(&key),
             };
         }
-        announce(&self.feed, events, completion, result)
+        events
+    }
+
+    /// Removes the keys of a flush at once, in place of storing its record.
+    fn carry_out(&self, state: &mut State, now: u64, flush: &Flush, request: Effects) -> Result<Vec<Event>> {
+        let mut keys = state.entries.keys().filter(|key| flush.covers(key));
+        let (removed, effects) =
+            self.run_on_draft(state, now, |draft| keys.try_for_each(|key| draft.remove(key).map(drop)));
+        let effects = Effects { messages: request.messages, ..removed.and(effects)? };
+
+        self.flushes.begin(flush.clone(), 0);
+        let mut events = self.store(state, effects);
+        self.flushes.end(&flush.record_key());
+        events.iter_mut().for_each(|event| event.attribute_to(flush.cause()));
+        Ok(events)
     }
 
     fn typed_page(&self, scan: &Scan) -> Result<TypedPage> {
@@ -190,11 +217,7 @@ impl Backend for MemoryEngine {
         for key in self.limits.keys_within(keys) {
             let held = state.entries.get(*key);
             let is_collection = held.is_some_and(|held| held.kind != Kind::String);
-            if state.closed
-                || is_collection
-                || self.feed.flushes.is_running()
-                || !show(held.map(|held| &held.value[..]))
-            {
+            if state.closed || is_collection || !show(held.map(|held| &held.value[..])) {
                 return;
             }
         }
@@ -244,6 +267,16 @@ impl Backend for MemoryEngine {
 
     fn feed(&self) -> Option<StdArc<Feed>> {
         Some(StdArc::clone(&self.feed))
+    }
+
+    fn flushes(&self) -> StdArc<Flushes> {
+        // A flush runs only under this lock.
+        let _state = self.map.locked();
+        self.flushes.get()
+    }
+
+    fn sweep_flushes(&self) -> Result<bool> {
+        Ok(false)
     }
 
     fn fatal(&self) -> Option<Error> {

@@ -34,6 +34,7 @@
 //! ```
 
 mod collections;
+mod flushes;
 mod loss;
 mod salvage;
 mod tail;
@@ -144,6 +145,7 @@ fn plan_from(storage: Arc<dyn Storage>, add_tail: &mut dyn FnMut(&mut Tail<'_>) 
     let mut tail = Tail { salvage: &mut salvage, storage: storage.as_ref(), losses: Vec::new() };
     add_tail(&mut tail)?;
     let mut broken = tail.losses;
+    flushes::carry_out(&mut salvage, storage.as_ref(), manifest.as_ref())?;
     broken.extend(collections::drop_broken(&mut salvage, storage.as_ref())?);
     // A damaged checkpoint loses no data, because the log has all records.
     let is_loss = |finding: &Finding| finding.kind.is_damage() && finding.kind != FindingKind::DamagedCheckpoint;
@@ -289,6 +291,7 @@ mod tests {
         let sealed = |id| Sealed { bytes: 500, records: 1, first: id, last: id, compacted_at: None };
         let manifest = Manifest {
             version: FORMAT_VERSION,
+            flush: None,
             log: "0".repeat(32),
             holds: Holds::Records,
             generation: 1,

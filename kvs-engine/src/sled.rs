@@ -43,6 +43,7 @@ use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
+use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
 use crate::execution::round::Work;
 use crate::interface::backup_summary::Backup;
@@ -140,6 +141,7 @@ impl SledEngine {
         let database = Arc::new(RwLock::new(Some(database)));
         let scanned = Arc::clone(&database);
         let inner = Arc::new(Inner { dir: dir.to_owned(), limits, database, queue, storage, named_files, committer });
+        inner.while_open(Database::finish_interrupted_flush)?;
         spawn("sled-expiry", move || expiry::run(&scanned))?;
         Ok(Self { inner })
     }
@@ -267,6 +269,15 @@ impl Backend for SledEngine {
 
     fn feed(&self) -> Option<Arc<Feed>> {
         self.inner.database().as_ref().map(|database| Arc::clone(&database.feed))
+    }
+
+    fn flushes(&self) -> Arc<Flushes> {
+        self.inner.database().as_ref().map(|database| database.flushes.get()).unwrap_or_default()
+    }
+
+    /// A flush removes its keys before it responds.
+    fn sweep_flushes(&self) -> Result<bool> {
+        Ok(false)
     }
 
     fn fatal(&self) -> Option<Error> {

@@ -2,7 +2,7 @@
 //! have the forms that the level in their names writes. Never change one; add files for a new level.
 
 use kvs_engine::database::{PAGES, stored_key};
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Cause, Event};
 use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::{Change, Held, Kind, Operation};
 use openraft::EntryPayload;
@@ -79,7 +79,7 @@ fn check_entry(line: &str, (events, changes): (Vec<Event>, Changes), reads_posit
 }
 
 fn change(key: Vec<u8>, held: Option<Held>) -> Event {
-    Event::Change { key, held, has_expired: false }
+    Event::Change { key, held, cause: Cause::Request }
 }
 
 /// An entry as a member of level 1 reads it, which ignores unknown fields.
@@ -109,7 +109,7 @@ fn effects_keep_their_form_and_only_other_databases_stop_an_old_member() {
 fn collections_stop_an_old_member_but_messages_and_expiries_do_not() {
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-4.jsonl").lines().collect();
     let events = vec![
-        Event::Change { key: b"b".into(), held: None, has_expired: true },
+        Event::Change { key: b"b".into(), held: None, cause: Cause::Expiry },
         Event::Message { channel: b"news".into(), payload: b"hello".into() },
         change(b"a".into(), Some(Held::new(b"1".into(), None))),
     ];

@@ -100,7 +100,7 @@ impl Node {
         if let Some(vote) = store.local.metadata().vote() {
             store.local.remember_vote(&Vote::new(vote.leader_id().term, vote.leader_id().voted_for));
         }
-        let peers = Peers { network: Arc::clone(&network), own: Arc::clone(&own) };
+        let peers = Peers { network: Arc::clone(&network), own: Arc::clone(&own), store: Arc::clone(store) };
         let raft = Raft::new(store.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
         own.metrics.get_or_init(|| raft.metrics());
         let subscribers = Arc::new(SubscriberCounts::new(Arc::clone(&store.feed)));

@@ -99,7 +99,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
         Some(read) => read?,
         None => read_message(&mut reader, &mut line).await?,
     } {
-        if let Err(cause) = check_sender(&request, sender_level) {
+        if let Err(cause) = check_sender(&request, sender_level, node) {
             // The files of a snapshot may follow, so the connection ends here.
             drop(sender.send(refuse(cause)).await);
             break;
@@ -192,11 +192,13 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
 
 /// Refuses the Raft messages of a member that is too old. Otherwise it could become a leader that this member can't
 /// reach. `level` is from the `Hello` request of the connection.
-fn check_sender(request: &Request, level: Option<u32>) -> Result<(), String> {
+fn check_sender(request: &Request, level: Option<u32>, node: &Node) -> Result<(), String> {
     if !request.is_of_raft() {
         return Ok(());
     }
-    level::check(level.unwrap_or(FIRST_LEVEL)).map_err(|cause| format!("the sender {cause}"))
+    let level = level.unwrap_or(FIRST_LEVEL);
+    level::check(level).map_err(|cause| format!("the sender {cause}"))?;
+    Ok(node.frontend.store.check_flush_level(level)?)
 }
 
 /// Reads until the other member closes the connection. Closing it with unread input would reset it, and drop the

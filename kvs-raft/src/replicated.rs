@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use kvs_engine::backup::Backup;
 use kvs_engine::database::{DatabaseStats, stored_key};
 use kvs_engine::feed::Feed;
+use kvs_engine::flushes::Flushes;
 use kvs_engine::lanes::Lane;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
@@ -480,6 +481,16 @@ impl Backend for ReplicatedStore {
 
     fn feed(&self) -> Option<Arc<Feed>> {
         Some(Arc::clone(&self.shared.frontend.store.feed))
+    }
+
+    fn flushes(&self) -> Arc<Flushes> {
+        self.shared.frontend.store.get().flushes()
+    }
+
+    fn sweep_flushes(&self) -> Result<bool> {
+        let store = KvStore::clone(&self.shared.frontend.store.get());
+        let writer = self.cleans_up().then_some(self as &dyn Backend);
+        self.shared.frontend.store.local.check_read(store.sweep_flushes_through(writer))
     }
 
     fn fatal(&self) -> Option<Error> {

@@ -1,5 +1,5 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
-//! results, that pipelined requests keep their order, and that programs are atomic.
+//! results, that pipelined requests keep their order, and that programs and flushes are atomic.
 //!
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --workspace --lib
 //! simulation` repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
@@ -12,6 +12,7 @@ mod cold_reads;
 mod collections;
 mod durability;
 mod exactly_once;
+mod flushes;
 mod follower_reads;
 mod founding;
 mod idle;
@@ -33,7 +34,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use futures::future::{join, join_all, join4};
+use futures::future::{join, join_all, join5};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome, Work};
 use kvs_testing::sized;
 
@@ -41,6 +42,7 @@ use crate::base::platform::{self, Conditions, random, simulate};
 use crate::base::tasks::sleep;
 use crate::group::health::not_ready;
 use chance::{random_below, wait_up_to};
+use flushes::Flushing;
 use kvs_testing::history::{Action, Event, is_explained};
 use pipeline::Pipelines;
 use seeds::{Seed, Seeds, only_seed};
@@ -113,7 +115,10 @@ impl History {
             let pipelining =
                 join_all((0..PIPELINING_CLIENTS).map(|_| pipelines.run_client(&servers, &history.is_over)));
             let banking = bank::run_client(&servers, &history.is_over);
-            let (_, _, sums, ()) = join4(clients, pipelining, banking, history.inject_faults(&servers)).await;
+            let flushing = Flushing::run(&servers, &history.is_over);
+            let (_, _, sums, flushes, ()) =
+                join5(clients, pipelining, banking, flushing, history.inject_faults(&servers)).await;
+            assert!(flushes > 0, "no flush has begun");
             assert!(sums > 0, "no sum was checked");
             pipelines.check(&servers).await;
             let keys: Vec<u64> = history.events.borrow().keys().copied().collect();

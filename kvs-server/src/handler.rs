@@ -10,12 +10,11 @@
 mod admission;
 mod all_keys;
 mod backup_stream;
-mod clear_lock;
 mod compaction;
 mod cursors;
 mod disk_queue;
 mod disk_reads;
-mod flushes;
+pub(crate) mod flush_waits;
 pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
@@ -62,6 +61,7 @@ use admission::Admission;
 use all_keys::AllKeys;
 use compaction::Compaction;
 use disk_reads::DiskReads;
+use flush_waits::{FlushWait, Postponed, Sequel, SweepState, WaitSlot};
 use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
@@ -79,6 +79,7 @@ pub(crate) struct Handler {
     store: Arc<dyn Backend>,
     server_info: Arc<ServerInfo>,
     all_keys: AllKeys,
+    pub(crate) sweep_state: SweepState,
     scripts: Arc<Scripts>,
     waiting: Arc<Waiting>,
     key_types: KeyTypes,
@@ -104,6 +105,18 @@ enum Next {
     Submit(Submission),
     /// The command has asked other members, and replies by itself.
     Deferred,
+    /// It waits for a flush.
+    Postpone(Box<Postponed>),
+}
+
+impl Next {
+    /// Sends a reply, unless the request has noted a wait.
+    fn unless_waiting(reply: Reply, request: Request, wait: &WaitSlot) -> Self {
+        match wait.take() {
+            Some(wait) => Self::Postpone(Box::new(Postponed { wait, request, reply: Some(reply) })),
+            None => Self::Reply(reply),
+        }
+    }
 }
 
 impl Handler {
@@ -140,7 +153,8 @@ impl Handler {
             monitors: Monitors::new(Arc::clone(&members), Arc::clone(&server_info)),
             members,
             refusals: Refusals::default(),
-            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
+            all_keys: AllKeys::new(Arc::clone(&store), &server_info),
+            sweep_state: SweepState::new(Ok(())),
             group_log,
             waiting: Waiting::new(
                 store.feed(),
@@ -292,6 +306,7 @@ impl Handler {
 
     /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the
     /// store. `responses` gets the reply at once, or when the write is durable. `sent_as` is `None` for a request in JSON.
+    /// Only a [slow](Self::is_slow) request may be returned instead, for [`resume`](Self::resume).
     pub(crate) fn handle(
         &self,
         mut request: Request,
@@ -299,7 +314,7 @@ impl Handler {
         number: u64,
         session: &Arc<Session>,
         responses: &Arc<ResponseQueue>,
-    ) {
+    ) -> Option<Box<Postponed>> {
         if session.only_reads() {
             request.make_scripts_read_only();
         }
@@ -309,7 +324,8 @@ impl Handler {
                 if matches!(request, Request::Transaction(_)) {
                     responses.watched.clear();
                 }
-                return responses.finish(number, Reply::Refused(refusal));
+                responses.finish(number, Reply::Refused(refusal));
+                return None;
             }
         };
         for command in request.administrative_commands() {
@@ -330,7 +346,20 @@ impl Handler {
             }
             Next::Reply(reply) => responses.finish(number, reply),
             Next::Deferred => {}
+            Next::Postpone(postponed) => return Some(postponed),
         }
+        None
+    }
+
+    /// The flushes that a transaction should wait for before it runs.
+    #[inline]
+    pub(crate) fn wait_before(&self, request: &Request) -> Option<FlushWait> {
+        self.all_keys.wait_before(request)
+    }
+
+    /// Waits until a postponed request can go on. `since` is when it was first postponed.
+    pub(crate) async fn resume(&self, postponed: Postponed, since: Instant) -> Sequel {
+        postponed.wait(&*self.store, &self.sweep_state, since).await
     }
 
     /// Prepares a request of the JSON protocol, or a command that became a verb.
@@ -351,10 +380,15 @@ impl Handler {
             Verb::Scan { prefix, cursor, limit, values } => {
                 direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values, rights).map(Answer::Page))
             }
-            Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
+            Verb::Count => {
+                let wait = WaitSlot::default();
+                let count = self.all_keys.count(database, &wait).map(|count| Answer::Number(count.cast_signed()));
+                return Next::unless_waiting(direct(count), Request::Verb(Verb::Count, database), &wait);
+            }
             Verb::Clear { prefix } => {
-                let peer = responses.peer(session.token_name());
-                direct(self.all_keys.remove(Some(database), &prefix, &peer).map(|()| Answer::Null))
+                let (peer, wait) = (responses.peer(session.token_name()), WaitSlot::default());
+                let done = self.all_keys.remove(Some(database), &prefix, &peer, &wait).map(|()| Answer::Null);
+                return Next::unless_waiting(direct(done), Request::Verb(Verb::Clear { prefix }, database), &wait);
             }
             Verb::Info { section: Some(name) } if let Some(question) = question_for(&name) => {
                 self.members.ask_all(&question, &name, &self.server_info)
@@ -362,7 +396,7 @@ impl Handler {
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => {
                 audit::act(&responses.peer(session.token_name()), "backup", None, "makes a backup of all data");
-                let parts = backup_stream::begin(&self.store, &self.all_keys.flushes, &self.backups);
+                let parts = backup_stream::begin(&self.store, &self.backups);
                 parts.map_or_else(Reply::Refused, Reply::Backup)
             }
             Verb::Log(request) => self.read_log(*request, session, &responses.peer(session.token_name())),
@@ -475,6 +509,7 @@ impl Handler {
             client,
             responses,
             deferrable: Cell::new(None),
+            flush_wait: WaitSlot::default(),
         };
         let scripts = || Arc::clone(scripts);
         let has_open_reply = may_queue && request.has_open_reply();
@@ -505,7 +540,7 @@ impl Handler {
                     return Next::Deferred;
                 }
                 let encode = |value| Reply::Engine(Ok(to_outcome(Ok(value), client.version())));
-                return Next::Reply(result.map_or_else(Reply::Failed, encode));
+                return Next::unless_waiting(result.map_or_else(Reply::Failed, encode), request, &host.flush_wait);
             }
         };
         let mut batch = self.program_of(batch, rights, client);

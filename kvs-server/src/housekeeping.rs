@@ -1,9 +1,10 @@
-//! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
+//! Runs the periodic work of a server: the sweeps of flushes and of the trash, the retiring of idle journals, and the care for the
 //! clients of a member that has lost its group or is sealed. Also measures the queues, ends the holds of jobs, records
 //! events, ends old records of watches, and deletes the data that a restore has replaced.
 
 pub(crate) mod confirmations;
 mod events;
+mod flushes;
 mod hold_ages;
 mod hold_index;
 mod queues;
@@ -33,6 +34,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir:
     tokio::join!(
         queues::run(&shared, store.clone(), queues),
         events::run(shared.handler.server_info(), store.clone()),
+        flushes::run(&shared, store.clone()),
         removals::run(&shared, store.clone()),
         returns::run(&shared),
         watch_group(&shared),

@@ -68,14 +68,10 @@ pub(crate) const STREAM_PARTS: usize = 4;
 pub(crate) const MAX_BACKUPS: usize = 1;
 /// Maximum number of concurrent requests for the Raft log. Each one needs a thread.
 pub(crate) const MAX_LOG_READERS: usize = 4;
-/// A second `clear` waits for a running `clear` if it arrives within this time after the running one began. Parallel
-/// tests often clear at the same moment. A later `clear` is refused at once. If it waited, its client could time out
-/// and set new keys, which the delayed `clear` would then remove.
-pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
-/// A waiting `clear` is refused once the running `clear` has taken this long. Without this limit, retried `clear`
-/// requests would occupy all `SLOW_THREADS`, and remove keys that other clients set meanwhile.
+/// How long a flush waits for another one of its database. Parallel tests often flush at the same moment. If it waited
+/// longer, its client could time out and set new keys, which the delayed flush would then remove.
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
-/// The number of threads for requests that scan the store (`scan`, `count`, `clear`). Unlike the pool's threads and the
+/// The number of threads for requests that scan the store (`scan`, `count`). Unlike the pool's threads and the
 /// socket threads, these threads may wait for the disk. With two threads, one long scan does not delay all other scans.
 pub(crate) const SLOW_THREADS: u32 = 2;
 /// The number of threads that wait for records which are not in the page cache. Each waits for a batch of reads. With

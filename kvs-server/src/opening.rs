@@ -181,6 +181,7 @@ fn open_member(
             }
             Err(_) if let Some(trim) = kvs_engine::collection::Trim::from_json(json) => Ok(Box::new(trim)),
             // A member that has just lost the leadership may forward a step of its housekeeping.
+            Err(_) if let Some(step) = kvs_engine::FlushStep::from_json(json) => Ok(Box::new(step)),
             Err(_) if let Some(retire) = kvs_engine::collection::Retire::from_json(json) => Ok(Box::new(retire)),
             Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });

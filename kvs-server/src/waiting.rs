@@ -16,9 +16,10 @@ use kvs_commands::{ChannelFigures, Channels, ClientQuery, Clients};
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::expired_fields::ExpiredFields;
 use kvs_engine::feed::{Direction, Event, Feed, Listener, Subject, Subscriptions};
+use kvs_engine::flushes::{BEGUN_CHANNEL, SWEPT_CHANNEL};
 use kvs_engine::{Held, Kind};
 use prometheus::IntCounter;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use arrivals::Arrivals;
 use waiters::Waiters;
@@ -35,6 +36,8 @@ pub(crate) struct Waiting {
     pub(crate) written_holds: WrittenHolds,
     /// The connections that use RESP, about which other members ask through the feed.
     pub(crate) clients: Arc<Clients>,
+    /// Signals that a flush has begun or ended.
+    pub(crate) flush_changed: Notify,
     answer_other: AnswerOther,
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
     watchers: watch::Sender<u64>,
@@ -73,6 +76,7 @@ impl Waiting {
             arrivals,
             written_holds: WrittenHolds::default(),
             clients,
+            flush_changed: Notify::new(),
             answer_other,
             watchers,
             evicted_keys,
@@ -106,8 +110,11 @@ impl Waiting {
         }
     }
 
-    fn count_removals(&self, channel: &[u8], payload: &[u8]) {
-        if channel == EVICTED_CHANNEL {
+    /// Acts on a message about removed keys.
+    fn note_removals(&self, channel: &[u8], payload: &[u8]) {
+        if channel == BEGUN_CHANNEL || channel == SWEPT_CHANNEL {
+            self.flush_changed.notify_one();
+        } else if channel == EVICTED_CHANNEL {
             self.evicted_keys.inc();
         } else if let Some(fields) = ExpiredFields::of_message(channel, payload) {
             self.expired_fields.inc_by(fields.count);
@@ -139,7 +146,7 @@ impl Listener for Waiting {
     fn receive(&self, events: &[Event]) {
         for event in events {
             if let Event::Message { channel, payload } = event {
-                self.count_removals(channel, payload);
+                self.note_removals(channel, payload);
             }
             let Event::Change { key, held, .. } = event else { continue };
             let kind = held.as_ref().map(Held::client_kind);

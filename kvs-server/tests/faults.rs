@@ -5,17 +5,16 @@ use crate::support;
 
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Barrier, Mutex};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Backend, Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Scan};
+use kvs_engine::{Backend, Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome};
 use kvs_protocol::ErrorCode;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::ServerError;
-use kvs_server::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER, FATAL_DRAIN_DEADLINE, MAX_PIPELINE_REQUESTS};
+use kvs_server::limits::{FATAL_DRAIN_DEADLINE, MAX_PIPELINE_REQUESTS};
 use kvs_testing::{BeforeEach, Double, Doubled, Hooked};
 use support::document::assert_documented;
 use support::{Embedded, Wire, code_of, http_get, say, until};
@@ -31,8 +30,6 @@ struct Switched {
     held: Arc<Mutex<Option<Held>>>,
     /// If this is `Some`, enqueued operations stay here until the server requests a commit.
     uncommitted: Option<Arc<Mutex<Held>>>,
-    /// A clear of database 0 blocks at this barrier twice: when it begins, and before it ends.
-    clears: Option<Arc<Barrier>>,
 }
 
 impl Switched {
@@ -97,16 +94,6 @@ impl Double for Switched {
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
         assert!(key != b"panic", "a panic on purpose");
         self.memory.value_bytes_at_most(key)
-    }
-
-    fn before_scan(&self, database: Option<u8>, scan: &Scan) {
-        // A `clear` scans for the keys that it removes.
-        let is_clear = scan.max_keys == CLEAR_BATCH_KEYS && !scan.values && scan.prefix.is_empty();
-        let is_clear = is_clear && database.is_none_or(|database| database == 0);
-        if let Some(meeting) = self.clears.as_ref().filter(|_| is_clear) {
-            meeting.wait();
-            meeting.wait();
-        }
     }
 
     fn fatal(&self) -> Option<Error> {
@@ -403,103 +390,6 @@ fn a_hanging_disk_does_not_block_probes_or_metrics() {
         drop(clients);
         server.stop().unwrap();
     }
-}
-
-/// Returns a barrier, a server whose clear is blocked at that barrier, and the client that sent the clear.
-fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
-    let meeting = Arc::new(Barrier::new(2));
-    let engine = Switched { clears: Some(Arc::clone(&meeting)), ..Switched::default() };
-    let server = Embedded::start(Doubled(engine), PoolStrategy::SharedQueue);
-    let mut client = Wire::connect(server.addr);
-    client.send("{\"clear\":{}}\n");
-    meeting.wait();
-    (meeting, server, client)
-}
-
-/// Clients retry a slow clear after a timeout. If the retries queued up, they would occupy the few scan threads.
-#[test]
-fn a_second_clear_gets_busy_and_blocks_no_other_request() {
-    let (meeting, server, mut first) = clearing();
-    assert_eq!(code_of(&Wire::connect(server.addr).ask(r#"{"clear":{}}"#)), "busy");
-    assert_eq!(Wire::connect(server.addr).ask(r#"{"count":{},"db":1}"#), r#"{"ok":0}"#);
-    meeting.wait();
-    assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
-    server.stop().unwrap();
-}
-
-#[test]
-fn clears_of_different_databases_run_together() {
-    let (meeting, server, mut first) = clearing();
-    let mut second = Wire::connect(server.addr);
-    assert_eq!(second.ask(r#"{"set":{"key":"k","value":"v"},"db":1}"#), r#"{"ok":null}"#);
-    assert_eq!(second.ask(r#"{"clear":{},"db":1}"#), r#"{"ok":null}"#);
-    assert_eq!(second.ask(r#"{"count":{},"db":1}"#), r#"{"ok":0}"#);
-    meeting.wait();
-    assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
-    server.stop().unwrap();
-}
-
-/// A client may time out on a clear that waits behind another clear, and then write again. The abandoned clear must not
-/// run later and delete those writes.
-#[test]
-fn an_abandoned_clear_does_not_remove_later_writes() {
-    // After `CLEAR_PATIENCE`, the server also refuses a clear that has waited. Only an earlier refusal shows that the
-    // second clear did not wait, so a slower attempt is repeated.
-    let (meeting, server, mut first) = until("the second clear is refused without waiting", || {
-        let began = Instant::now();
-        let (meeting, server, mut first) = clearing();
-        std::thread::sleep(2 * CLEARS_TOGETHER);
-        Wire::connect(server.addr).send("{\"clear\":{}}\n");
-        let refusals = "kvs_request_errors_total{code=\"busy\"}";
-        until("the second clear is refused", || (figure(&server, refusals) > 0.0).then_some(()));
-        let is_early = began.elapsed() < CLEAR_PATIENCE;
-        meeting.wait();
-        assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
-        is_early.then_some((meeting, server, first))
-    });
-    assert_eq!(first.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-    // Lets the next clear complete, whichever client sent it.
-    let next = std::thread::spawn(move || {
-        meeting.wait();
-        meeting.wait();
-    });
-    std::thread::sleep(Duration::from_millis(200));
-    assert_eq!(first.ask(r#"{"get":{"key":"k"}}"#), r#"{"ok":"v"}"#);
-    assert_eq!(first.ask(r#"{"clear":{}}"#), r#"{"ok":null}"#);
-    next.join().unwrap();
-    server.stop().unwrap();
-}
-
-/// Test suites of applications often run in parallel, and each test begins with a clear.
-#[test]
-fn two_concurrent_clears_both_succeed() {
-    let storage = Hooked::new(&MemoryStorage::new(), |call, _| {
-        if call == "sync" {
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        Ok(())
-    });
-    let store = KvStore::open_storage(storage, Options::default()).unwrap();
-    let server = Embedded::start(store, PoolStrategy::SharedQueue);
-    let mut clients = [Wire::connect(server.addr), Wire::connect(server.addr)];
-    // On a busy machine, the second clear may begin too late to wait for the first. Such an attempt is repeated.
-    until("both clears succeed", || {
-        assert_eq!(clients[0].ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-        let began = Instant::now();
-        clients.iter_mut().for_each(|client| client.send("{\"clear\":{}}\n"));
-        // Each response has its own thread, so that the slow clear does not hide an early refusal.
-        let responses = std::thread::scope(|scope| {
-            let readers =
-                clients.each_mut().map(|client| scope.spawn(move || (client.line().unwrap(), began.elapsed())));
-            readers.map(|reader| reader.join().unwrap())
-        });
-        let Some((refusal, after)) = responses.iter().find(|(response, _)| response != r#"{"ok":null}"#) else {
-            return Some(());
-        };
-        assert!(code_of(refusal) == "busy" && *after > CLEARS_TOGETHER, "after {after:?}: {refusal}");
-        None
-    });
-    server.stop().unwrap();
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod connections;
 mod durability;
 mod events;
 mod faults;
+mod flushes;
 mod hostile;
 mod limited_tokens;
 mod logs;

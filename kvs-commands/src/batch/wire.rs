@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kvs_engine::database::DATABASES;
+use kvs_protocol::channels::FLUSH_NOTE;
 use kvs_protocol::resp::Version;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
@@ -18,8 +19,9 @@ use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::rights::{Rights, Rules};
 use crate::rule_reader::read_rules;
 use crate::scope::Scope;
+use crate::table::flushes::{FLUSH, FLUSH_OF_0_10};
 use crate::table::messages::NOTE;
-use crate::table::{self, flushes, listing};
+use crate::table::{self, listing};
 
 /// Precedes the words of a script or a report whose client has limits, with the bits of its [`Scope`].
 const WITHIN: &[u8] = b"WITHIN";
@@ -154,9 +156,12 @@ fn read_step(step: WireStep<'_>) -> Option<ReadStep> {
 
 fn command_of(database: u8, words: &[&[u8]]) -> Option<Command> {
     let name = *words.first().filter(|_| database < DATABASES)?;
-    let hidden = [DEPTH, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD]
+    // A member of 0.10.0 marks its flush first, and the archive must have no mark of a flush that is refused.
+    if name == NOTE.name.as_bytes() && words.get(1) == Some(&FLUSH_NOTE) {
+        return Some(Command::new(FLUSH_OF_0_10, database, words));
+    }
+    let hidden = [DEPTH, FLUSH, FLUSH_OF_0_10, INDEX_QUEUE, LIST_HOLDS, NOTE, RETURN_HOLD]
         .into_iter()
-        .chain(flushes::ROWS)
         .find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
     let row = hidden.or_else(|| table::find(words).ok())?;
     Some(Command::new(listing::atomic_form(row).unwrap_or(row), database, words))

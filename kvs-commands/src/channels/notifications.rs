@@ -9,14 +9,14 @@ use std::time::UNIX_EPOCH;
 
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
-use kvs_engine::feed::{Event, Subscriptions};
+use kvs_engine::feed::{Cause, Event, Subscriptions};
 use kvs_protocol::channels::KEYSPACE;
 
 /// The channels of notifications begin with these bytes. Until a client chooses the classes, only a pattern that begins
 /// with them too receives notifications. So a subscriber of `*` gets none that it would not get from a new Redis.
 pub(super) const PREFIX: &str = "__key";
-/// The event of a key that a flush has removed. It is never delivered; it only replaces the event `del`.
-pub(crate) const FLUSHED: &str = "flush";
+/// The event by which a leader of 0.10.0 replaces the event `del` of a flushed key. It is never delivered.
+const FLUSHED: &str = "flush";
 /// The letters of the classes, in the order in which Redis prints them. `A` stands for the first ten.
 const LETTERS: &[u8] = b"g$lshzxetdnKE";
 
@@ -210,9 +210,10 @@ impl<'a> Notification<'a> {
                 }
                 (notification.event != FLUSHED).then_some(notification)
             }
-            Event::Change { key, held, has_expired } => match (reported.remove(&key[..]), has_expired) {
-                (_, true) => Some(Self { class: b'x', event: "expired", key }),
-                (is_reported, false) => {
+            Event::Change { key, held, cause } => match (reported.remove(&key[..]), cause) {
+                (_, Cause::Expiry) => Some(Self { class: b'x', event: "expired", key }),
+                (_, Cause::Flush) => None,
+                (is_reported, Cause::Request) => {
                     (held.is_none() && !is_reported).then_some(Self { class: b'g', event: "del", key })
                 }
             },

@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_engine::database::split;
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Cause, Event};
+use kvs_engine::flushes::BEGUN_CHANNEL;
 
 use super::inbox::{Inbox, Loss, Needed};
 use crate::value::Value;
@@ -96,8 +97,12 @@ impl Tracking {
         if self.is_used.load(Ordering::SeqCst) {
             let mut table = self.lock();
             for event in events {
-                if let Event::Change { key, .. } = event {
-                    table.invalidate(courier, key, true);
+                match event {
+                    // The message of the flush has invalidated the key.
+                    Event::Change { cause: Cause::Flush, .. } => {}
+                    Event::Change { key, .. } => table.invalidate(courier, key, true),
+                    Event::Message { channel, .. } if channel == BEGUN_CHANNEL => table.invalidate_all(courier),
+                    Event::Message { .. } => {}
                 }
             }
         }
@@ -105,9 +110,7 @@ impl Tracking {
 
     /// Invalidates all keys, because some have come or gone without events.
     pub(super) fn invalidate_all(&self, courier: &dyn Courier) {
-        let mut table = self.lock();
-        (table.readers, table.bytes) = (HashMap::new(), 0);
-        table.receivers.values().for_each(|receiver| courier.deliver(receiver, &Value::Nil, Needed::Nothing));
+        self.lock().invalidate_all(courier);
     }
 
     /// Disconnects the receivers of pushes, because the server has skipped changes.
@@ -130,6 +133,11 @@ impl Tracking {
 }
 
 impl Table {
+    fn invalidate_all(&mut self, courier: &dyn Courier) {
+        (self.readers, self.bytes) = (HashMap::new(), 0);
+        self.receivers.values().for_each(|receiver| courier.deliver(receiver, &Value::Nil, Needed::Nothing));
+    }
+
     /// Forgets a stored key, and tells its readers. If it has changed, also tells those who follow its prefix.
     fn invalidate(&mut self, courier: &dyn Courier, stored: &[u8], has_changed: bool) {
         let ((database, key), readers) = (split(stored), self.readers.remove(stored).unwrap_or_default());

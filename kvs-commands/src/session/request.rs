@@ -17,7 +17,7 @@ use crate::rights::Rights;
 use crate::row::{Control, Flag, Pace, Run};
 use crate::scope::Scope;
 use crate::statistics::CommandId;
-use crate::table;
+use crate::table::{self, listing};
 use crate::value::{Failure, Result, Value};
 
 /// A longer request is not rehearsed, because running it twice could take longer than reading its pages.
@@ -155,6 +155,12 @@ impl Request {
             Self::Command(command) => command.is_slow(is_replicated),
             Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
         }
+    }
+
+    /// The databases whose keys a transaction counts or lists.
+    pub fn listed_databases(&self) -> impl Iterator<Item = u8> {
+        let commands = if let Self::Transaction(commands) = self { &commands[..] } else { &[] };
+        commands.iter().filter(|command| listing::reads_every_key(command.row)).map(|command| command.database)
     }
 
     /// Whether the connection may read the next request only after this one has its response. A backup, a watch and a
@@ -303,7 +309,7 @@ impl Request {
     ///
     /// # Errors
     /// The error for the client.
-    pub fn run(self, host: &dyn Host) -> Result<Value> {
+    pub fn run(&self, host: &dyn Host) -> Result<Value> {
         match self {
             // A majority has half of the other members.
             Self::Command(command) if command.row.pace == Pace::NeedsGroup => {
@@ -311,7 +317,7 @@ impl Request {
             }
             Self::Command(command) => command.run(host),
             Self::Queued => Ok(Value::status("QUEUED")),
-            Self::Refused(failure) => Err(failure),
+            Self::Refused(failure) => Err(failure.clone()),
             Self::Verb(..) | Self::Transaction(_) => unreachable!("the engine runs this request"),
         }
     }

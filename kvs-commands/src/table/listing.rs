@@ -51,6 +51,11 @@ pub(crate) fn is_report(row: &Row) -> bool {
     row.keys.are_computed && REPORTS.iter().any(|report| report.name == row.name)
 }
 
+/// Whether a row of a transaction reads every key of its database while a flush hides some.
+pub(crate) fn reads_every_key(row: &Row) -> bool {
+    row.keys.are_computed && matches!(row.name, "dbsize" | "keys")
+}
+
 /// `DBSIZE`.
 fn dbsize(draft: &mut Draft, args: Args) -> Result<Value> {
     match draft.count_keys(args.database)? {

@@ -3,15 +3,16 @@
 use std::cell::RefCell;
 use std::sync::{Arc, mpsc};
 
-use kvs_engine::database::{DATABASES, DatabaseStats};
+use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::{Event, Listener, Subscriptions};
+use kvs_engine::flushes::Flush;
 use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Scan, Work};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
 use crate::rights::UNLIMITED;
 use crate::{
-    Batch, Channels, Client, Clients, FlushReply, FlushStep, Host, KeyPage, Report, Reporter, Rights, Scripts, Section,
-    SlowEntry, WatchedKey, names, wire_error,
+    Batch, Channels, Client, Clients, Host, KeyPage, Report, Reporter, Rights, Scripts, Section, SlowEntry, WatchedKey,
+    names, wire_error,
 };
 
 /// The time of a new store, in milliseconds since 1970.
@@ -128,14 +129,6 @@ impl TestHost {
     pub(crate) fn take_watched(&self) -> Vec<WatchedKey> {
         self.watched.take()
     }
-
-    /// Runs a step of a flush, as the leader of a group would.
-    fn send(&self, step: FlushStep<'_>) {
-        let sent = step.to_batch(Arc::default()).to_json();
-        let batch = Batch::from_json(&sent, Arc::default()).expect("a batch can be read back");
-        let outcome = run_batch(&self.store.engine, batch.with_channels(self.channels())).expect("memory has room");
-        assert!(matches!(FlushReply::of(outcome), Ok(reply) if !reply.is_refusal()), "{step:?}");
-    }
 }
 
 impl Host for TestHost {
@@ -196,13 +189,10 @@ impl Host for TestHost {
     }
 
     fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
-        self.send(FlushStep::Begin { id: 1, database, prefix: b"" });
-        for database in (0..DATABASES).filter(|number| database.is_none_or(|flushed| flushed == *number)) {
-            let keys = self.store.keys(database, b"");
-            let keys: Vec<&[u8]> = keys.iter().map(|(key, _)| &key[..]).collect();
-            self.send(FlushStep::Sweep { id: 1, is_quiet: true, database, keys: &keys });
-        }
-        self.send(FlushStep::End { id: 1 });
+        let sent = Batch::of_flush(&Flush { id: 1, database, prefix: Vec::new() }).to_json();
+        let batch = Batch::from_json(&sent, Arc::default()).expect("a batch can be read back");
+        let outcome = run_batch(&self.store.engine, batch).expect("memory has room");
+        assert!(Batch::has_flushed(outcome)?, "this engine ends each flush at once");
         Ok(())
     }
 

@@ -12,6 +12,7 @@ pub(crate) mod btree;
 mod changes;
 mod content;
 mod decimal;
+mod flushing;
 mod held;
 mod memory;
 mod operations;
@@ -47,8 +48,9 @@ use trees::{Trees, Unread};
 use upkeep::Upkeep;
 
 use crate::error::{Error, Measure, Result};
+use crate::execution::cause::Cause;
 use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
-use crate::execution::flushes::{DraftFlushes, Flushes};
+use crate::execution::flushes::{FLUSHED_AT, Flush, Flushes};
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::interface::database::{DatabaseStats, SampledKey, belongs_to, is_internal, split};
 use crate::interface::kind::Kind;
@@ -81,6 +83,8 @@ pub struct Effects {
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether a full disk must refuse the changes. Otherwise, they may use the space that is reserved for removals.
     pub needs_space: bool,
+    /// The flush that the request begins.
+    pub flush: Option<Flush>,
 }
 
 /// A key that was written or removed.
@@ -106,8 +110,8 @@ pub struct Draft<'a> {
     pub(crate) request: Request,
     /// The writes of watched keys.
     pub stamps: DraftStamps,
-    /// The flushes that hide keys.
-    pub flushes: DraftFlushes,
+    /// `None` if the source hides no key.
+    flushes: Option<Arc<Flushes>>,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
     adds_trash: bool,
@@ -121,9 +125,12 @@ pub struct Draft<'a> {
 #[derive(Default)]
 pub(crate) struct Request {
     pub(crate) is_changed: bool,
-    pub(crate) expired: Vec<Vec<u8>>,
+    /// The expired and the hidden keys that the request has read.
+    pub(crate) ended: Vec<(Vec<u8>, Cause)>,
+    /// See [`Draft::begin_flush`].
+    pub(crate) flush: Option<Box<Flush>>,
     messages: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The messages about flushed keys, and about hashes whose fields have all expired. No savepoint undoes these removals.
+    /// The messages about hashes whose fields have all expired. No savepoint undoes these removals.
     ended_keys: Vec<(Vec<u8>, Vec<u8>)>,
     /// The messages about other expired fields.
     trims: Vec<(Vec<u8>, Vec<u8>)>,
@@ -151,6 +158,21 @@ impl Request {
     /// Whether the request has changed a key or has published a message.
     pub(crate) fn has_effect(&self) -> bool {
         self.is_changed || !self.messages.is_empty()
+    }
+
+    /// The expired keys that the request has read.
+    pub(crate) fn expired_keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.ended.iter().filter(|(_, cause)| *cause == Cause::Expiry).map(|(key, _)| key)
+    }
+
+    /// The cause of one of the request's changes. [`ended`](Self::ended) must be sorted.
+    #[inline]
+    pub(crate) fn cause_of(&self, changed: Changed<'_>) -> Cause {
+        let Ok(place) = self.ended.binary_search_by_key(&changed.key, |(key, _)| key) else { return Cause::Request };
+        match self.ended[place].1 {
+            Cause::Flush if changed.content.is_some() => Cause::Request,
+            cause => cause,
+        }
     }
 
     /// All messages. Fields have expired before the request began, so their messages come first.
@@ -190,7 +212,7 @@ impl<'a> Draft<'a> {
             upkeep: Upkeep::default(),
             request: Request::default(),
             stamps: DraftStamps::default(),
-            flushes: DraftFlushes::default(),
+            flushes: None,
             may_use_reserve: false,
             adds_trash: true,
             limits,
@@ -203,20 +225,11 @@ impl<'a> Draft<'a> {
         (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
     }
 
-    /// Makes the draft take part in the watches and flushes of its store. Call it before the first request.
-    pub fn serve_clients(&mut self, stamps: &Arc<Stamps>, flushes: &Arc<Flushes>) {
+    /// Makes the draft take part in the watches of its store, and names the flushes whose keys its source hides. Call it
+    /// before the first request.
+    pub(crate) fn serve_clients(&mut self, stamps: &Arc<Stamps>, flushes: Option<Arc<Flushes>>) {
         self.stamps.share(stamps);
-        self.flushes.share(flushes, self.now);
-    }
-
-    /// Removes a key if a flush hides it. Unlike a read, the request then fails if the removal can't be stored.
-    ///
-    /// # Errors
-    /// As [`peek`](Self::peek).
-    pub fn sweep(&mut self, key: &[u8]) -> Result<()> {
-        self.read(key, false)?;
-        self.request.is_changed |= matches!(self.changes.get(key), Some(None));
-        Ok(())
+        self.flushes = flushes;
     }
 
     /// Counts as a write of a key for `WATCH`. Call it if a write stores nothing, because the key has that content already.
@@ -545,7 +558,6 @@ impl<'a> Draft<'a> {
             for (Changed { key, content, .. }, existed) in draft.changes.since(savepoint) {
                 let existed = match existed {
                     Some(existed) => existed,
-                    None if draft.flushes.hides(key) => false,
                     None => draft.source.read(key, false)?.is_some_and(|old| !old.has_ended(draft.now)),
                 };
                 changed.push(ChangedKey { key: key.to_vec(), existed, exists: content.is_some() });
@@ -616,15 +628,15 @@ impl<'a> Draft<'a> {
     pub fn finish(mut self) -> Result<Effects> {
         self.request.check()?;
         let messages = self.request.take_messages();
-        let Request { is_changed, expired, needs_space, idle, .. } = std::mem::take(&mut self.request);
+        let expired = self.request.expired_keys().cloned().collect();
+        let Request { is_changed, needs_space, idle, flush, .. } = std::mem::take(&mut self.request);
         self.idle.extend(idle);
         self.stamps.keep_request();
         std::mem::take(&mut self.stamps).commit();
-        self.take_flushes().commit();
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
         let changes = changes.into_iter().map(|(key, content)| (key, content.map(Content::into_held))).collect();
-        Ok(Effects { changes, is_changed, expired, messages, needs_space })
+        Ok(Effects { changes, is_changed, expired, messages, needs_space, flush: flush.map(|flush| *flush) })
     }
 
     /// Whether a read has failed only because the draft [writes nothing](Writing::Nothing).
@@ -639,12 +651,6 @@ impl<'a> Draft<'a> {
         self.request.failure.is_none() && !self.request.has_effect() && self.changes.all().next().is_none()
     }
 
-    /// What the flushes must learn if the draft is kept.
-    pub(crate) fn take_flushes(&mut self) -> DraftFlushes {
-        self.flushes.record_stored(self.changes.stored_keys());
-        std::mem::take(&mut self.flushes)
-    }
-
     /// Ends the draft of a round.
     pub(crate) fn seal(self) -> Sealed {
         seal::seal(self.trees, self.source, self.changes, self.idle, self.now)
@@ -656,7 +662,7 @@ impl<'a> Draft<'a> {
             return Ok(changed.clone());
         }
         match self.source.read(key, wants_value).inspect_err(|error| self.request.failure = Some(error.clone()))? {
-            Some(held) if !held.has_ended(self.now) && !self.flushes.hides(key) => Ok(Some(held)),
+            Some(held) if !held.has_ended(self.now) => Ok(Some(held)),
             // Only the draft whose effects are repeated decides about the expiry of fields.
             Some(held) if !self.adds_trash && !held.is_expired(self.now) => Ok(Some(held)),
             // The trash needs the head of a collection that has ended.
@@ -672,10 +678,11 @@ impl<'a> Draft<'a> {
     /// Removes a key that has expired, or whose fields have, or that a flush hides.
     fn remove_ended(&mut self, key: &[u8], held: &Content) {
         let head = self.removed_head(held);
-        if held.is_expired(self.now) {
-            self.request.expired.push(key.to_vec());
-        } else if !held.has_ended(self.now) {
-            self.request.ended_keys.extend(self.flushes.notice_of(key));
+        if held.expires_at == Some(FLUSHED_AT) {
+            let cause = self.flushes.as_ref().map_or(Cause::Request, |flushes| flushes.cause_for(key));
+            self.request.ended.push((key.to_vec(), cause));
+        } else if held.is_expired(self.now) {
+            self.request.ended.push((key.to_vec(), Cause::Expiry));
         } else {
             let count = head.as_ref().map_or(0, |head| head.roots[0].count());
             self.request.ended_keys.push(ExpiredFields { key, count }.to_message());
@@ -775,7 +782,7 @@ impl Source for Draft<'_> {
     }
 
     fn count_keys(&mut self, database: u8) -> Result<Option<u64>> {
-        if self.flushes.may_hide_in(database) {
+        if self.is_flushing(Some(database)) {
             return Ok(None);
         }
         let Some(mut count) = self.source.count_keys(database)? else { return Ok(None) };

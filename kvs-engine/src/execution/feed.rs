@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
+pub use super::cause::Cause;
 pub use event::Event;
 pub use group::{Boundary, Direction, Group, Subject, Subscribers, SubscriptionChange};
 pub(crate) use history::HISTORY_BYTES;
@@ -25,7 +26,6 @@ pub use watches::{RunningWatch, WatchedKeys, Watches};
 
 use self::history::History;
 use crate::execution::draft::{Change, Held};
-use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listings;
 use crate::execution::stamps::Stamps;
 use crate::execution::write_counts::WriteCounts;
@@ -73,8 +73,6 @@ pub trait Listener: Send + Sync + 'static {
 pub struct Feed {
     /// The writes of the keys that transactions watch.
     pub stamps: Arc<Stamps>,
-    /// The flushes whose keys are not all removed yet.
-    pub flushes: Arc<Flushes>,
     pub(crate) listings: Listings,
     /// The writes of each database.
     pub writes: WriteCounts,
@@ -145,7 +143,7 @@ impl Feed {
             .map(|(key, held)| Event::Change {
                 key: key.clone(),
                 held: held.as_ref().map(without_head),
-                has_expired: expired.binary_search(&key).is_ok(),
+                cause: if expired.binary_search(&key).is_ok() { Cause::Expiry } else { Cause::Request },
             });
         let messages = messages.iter().cloned().map(|(channel, payload)| Event::Message { channel, payload });
         changes.chain(messages).collect()
@@ -195,10 +193,9 @@ impl Feed {
         self.state.locked().history = None;
     }
 
-    /// Ends the watches of transactions, the flushes and the counts of writes, because another server may have written.
+    /// Ends the watches of transactions and the counts of writes, because another server may have written.
     pub fn forget_writes(&self) {
         self.stamps.clear();
-        self.flushes.clear();
         self.writes.begin_epoch();
     }
 
@@ -302,7 +299,7 @@ mod tests {
     use crate::interface::operation::Outcome;
 
     fn set(key: &str, bytes: usize) -> Event {
-        Event::Change { key: key.into(), held: Some(Held::new(vec![b'v'; bytes], None)), has_expired: false }
+        Event::Change { key: key.into(), held: Some(Held::new(vec![b'v'; bytes], None)), cause: Cause::Request }
     }
 
     /// The changes after a position, each with its own position; `None` if they are no longer known.

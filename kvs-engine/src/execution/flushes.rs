@@ -1,341 +1,223 @@
-//! `Flushes` makes a flush take effect at one moment, although its keys are removed in many rounds. From that moment on,
-//! the flush *hides* each of its keys that has not been written since. A draft treats a hidden key like an expired one:
-//! it removes the key, and finds it missing. The flush ends when its sender has had all keys read.
-//!
-//! The flushes are only in memory, on the server that runs the rounds. If one is interrupted, its remaining keys reappear.
+//! A *flush* removes the keys of a database at one moment, however many they are. It stores one internal key, its
+//! *record*, which *hides* each covered key with a lower sequence. A hidden key reads like an expired one. A *sweep* then
+//! removes the hidden keys in ordinary rounds, and finally the record.
 //!
 //! Invariants:
-//! * a flush begins between two rounds, while all keys are locked;
-//! * a write stops hiding its key only if its round is kept, and before its key is unlocked;
-//! * while a flush [is running](Flushes::is_running), no request reads or writes a key without a draft.
+//! * a record is the only change of its round, and is written while all keys are locked;
+//! * two running flushes never share a database;
+//! * a reader takes the [`Flushes`] before it looks up a key, because the sweep may end meanwhile.
 
-use std::collections::HashSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::interface::database::{DATABASES, is_internal, split};
+use serde::{Deserialize, Serialize};
+
+use crate::execution::cause::Cause;
+use crate::interface::database::{DATABASES, is_internal, split, stored_key};
+use crate::interface::text;
 use crate::system::sync::Lock as _;
 
-/// A flush or a pause ends after this time without a request of its sender, who may have died.
-const LEASE_MS: u64 = 10_000;
+/// The hidden channel on which a flush reports that it has taken effect. The message is empty.
+pub const BEGUN_CHANNEL: &[u8] = b"\0kvs/shard/\0flush-begun";
+/// The hidden channel on which a sweep reports that it has removed the record. The message is empty.
+pub const SWEPT_CHANNEL: &[u8] = b"\0kvs/shard/\0flush-swept";
+/// The start of the keys of records.
+pub(crate) const RECORDS: &[u8] = b"\0kvs/page/own/flush/";
+/// The start of the keys of the replication, which no flush covers.
+const GROUP_PREFIX: &[u8] = b"\0raft/";
+/// The expiry with which a hidden key is read. It has always passed, and no stored key has it.
+pub(crate) const FLUSHED_AT: u64 = 0;
 
-/// Makes the channel and the payload of the message that accompanies the removal of a stored key.
-pub type Notice = fn(&[u8]) -> (Vec<u8>, Vec<u8>);
-
-/// The request to remove the keys with a prefix.
-#[derive(Debug, Clone)]
+/// The removal of all keys with a prefix. Its JSON is the value of its record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Flush {
-    /// A random number, by which later requests name the flush.
+    /// A random number, which tells the flush from later ones.
     pub id: u64,
     /// `None` for all databases.
     pub database: Option<u8>,
     /// The beginning of the keys, as clients see them.
+    #[serde(with = "text")]
     pub prefix: Vec<u8>,
-    /// `None` if the removals need no message.
-    pub notice: Option<Notice>,
-}
-
-/// The flushes of one database, or of all.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FlushState {
-    /// Some keys may be hidden.
-    Running,
-    /// No key is hidden. The number changes with each flush.
-    Idle(u64),
-}
-
-/// The running flushes of one store.
-#[derive(Default)]
-pub struct Flushes {
-    hasher: RandomState,
-    /// Saves the lock while no flush is running.
-    is_running: AtomicBool,
-    /// Last in the lock order.
-    leases: Mutex<Leases>,
-}
-
-#[derive(Default)]
-struct Leases {
-    /// Counts the calls of [`Flushes::clear`].
-    term: u64,
-    running: Vec<Running>,
-    pauses: Vec<Pause>,
-    /// The id of the latest flush of each database.
-    last_ids: [u64; DATABASES as usize],
-}
-
-struct Running {
-    flush: Flush,
-    until_ms: u64,
-    /// The keyed hashes of the keys that were stored after the flush began.
-    rewritten: HashSet<u64>,
-}
-
-/// Keeps new flushes from beginning, so that a series of them can't starve a reader of all keys.
-struct Pause {
-    id: u64,
-    database: Option<u8>,
-    until_ms: u64,
-}
-
-/// Whether two choices share a database. `None` stands for all.
-fn overlap(one: Option<u8>, other: Option<u8>) -> bool {
-    one.is_none() || other.is_none() || one == other
 }
 
 impl Flush {
-    fn covers(&self, stored_key: &[u8]) -> bool {
+    /// The numbers of the flushed databases.
+    pub fn databases(&self) -> impl Iterator<Item = u8> + use<> {
+        databases(self.database)
+    }
+
+    /// Whether the flush concerns a stored key.
+    pub(crate) fn covers(&self, stored_key: &[u8]) -> bool {
         let (database, name) = split(stored_key);
-        overlap(self.database, Some(database)) && name.starts_with(&self.prefix) && !is_internal(stored_key)
+        let is_of_client = !is_internal(stored_key) && !stored_key.starts_with(GROUP_PREFIX);
+        is_of_client && self.concerns(Some(database)) && name.starts_with(&self.prefix)
+    }
+
+    /// The start of all stored keys that the flush covers.
+    pub(crate) fn stored_prefix(&self) -> Vec<u8> {
+        self.database.map_or_else(Vec::new, |database| stored_key(database, &self.prefix).into_owned())
+    }
+
+    /// The cause of the flush's removals. Like a loop of `DEL`, a removal by prefix is reported key by key.
+    pub(crate) fn cause(&self) -> Cause {
+        if self.prefix.is_empty() { Cause::Flush } else { Cause::Request }
+    }
+
+    pub(crate) fn record_key(&self) -> Vec<u8> {
+        record_key(self.database)
+    }
+
+    pub(crate) fn to_record(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("numbers and texts can be written as JSON")
+    }
+
+    /// The flush in a record; `None` if the key and the value are not a record.
+    pub(crate) fn of_record(key: &[u8], value: &[u8]) -> Option<Self> {
+        let flush: Self = serde_json::from_slice(value).ok()?;
+        (flush.database.is_none_or(|database| database < DATABASES) && flush.record_key() == key).then_some(flush)
+    }
+
+    fn concerns(&self, database: Option<u8>) -> bool {
+        self.database.is_none() || database.is_none() || self.database == database
     }
 }
 
-impl Leases {
-    fn state(&self, database: Option<u8>) -> FlushState {
-        if self.running.iter().any(|running| overlap(running.flush.database, database)) {
-            return FlushState::Running;
-        }
-        match database {
-            Some(database) => FlushState::Idle(self.last_ids[usize::from(database)]),
-            None => FlushState::Idle(self.last_ids.into_iter().fold(0, u64::wrapping_add)),
-        }
-    }
+/// Whether a stored key is that of a record.
+#[inline]
+#[must_use]
+pub fn is_record(key: &[u8]) -> bool {
+    key.starts_with(RECORDS)
+}
 
-    fn begin(&mut self, flush: Flush, until_ms: u64) {
-        // The request may have been sent again.
-        if self.running.iter().any(|running| running.flush.id == flush.id) {
-            return;
-        }
-        for database in (0..DATABASES).filter(|database| overlap(flush.database, Some(*database))) {
-            self.last_ids[usize::from(database)] = flush.id;
-        }
-        self.running.push(Running { flush, until_ms, rewritten: HashSet::new() });
-    }
+/// All keys that a record can have.
+pub(crate) fn record_keys() -> impl Iterator<Item = Vec<u8>> {
+    (0..DATABASES).map(Some).chain([None]).map(record_key)
+}
+
+fn record_key(database: Option<u8>) -> Vec<u8> {
+    let name = database.map_or_else(|| "all".to_owned(), |number| number.to_string());
+    [RECORDS, name.as_bytes()].concat()
+}
+
+fn databases(choice: Option<u8>) -> impl Iterator<Item = u8> {
+    choice.map_or(0..DATABASES, |database| database..database + 1)
+}
+
+/// The flushes of a store at one moment. In all methods, a database of `None` stands for all.
+#[derive(Debug, Clone, Default)]
+pub struct Flushes {
+    running: Vec<RunningFlush>,
+    /// How often a flush of each database has begun or ended.
+    changes: [u64; DATABASES as usize],
+}
+
+/// A flush whose record exists.
+#[derive(Debug, Clone)]
+pub(crate) struct RunningFlush {
+    pub(crate) flush: Flush,
+    /// The sequence of the record.
+    pub(crate) sequence: u64,
 }
 
 impl Flushes {
-    /// Whether some keys may be hidden.
-    #[inline]
+    /// The flushes that may hide keys of a database.
+    pub fn running_in(&self, database: Option<u8>) -> impl Iterator<Item = &Flush> {
+        self.running.iter().map(|running| &running.flush).filter(move |flush| flush.concerns(database))
+    }
+
+    /// Whether a flush may hide keys of a database.
     #[must_use]
-    pub fn is_running(&self) -> bool {
+    pub fn is_running_in(&self, database: Option<u8>) -> bool {
+        self.running_in(database).next().is_some()
+    }
+
+    /// A number that grows whenever a flush of a database begins or ends.
+    #[must_use]
+    pub fn changes_in(&self, database: Option<u8>) -> u64 {
+        databases(database).map(|database| self.changes[usize::from(database)]).sum()
+    }
+
+    /// The flush that hides a key whose record has this sequence.
+    pub(crate) fn hiding(&self, key: &[u8], sequence: u64) -> Option<&RunningFlush> {
+        self.of_database(split(key).0).filter(|running| sequence < running.sequence && running.flush.covers(key))
+    }
+
+    /// The sequence of the newest record; 0 if there is none.
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.running.iter().map(|running| running.sequence).max().unwrap_or(0)
+    }
+
+    /// The running flush of a database.
+    pub(crate) fn of_database(&self, database: u8) -> Option<&RunningFlush> {
+        self.running.iter().find(|running| running.flush.concerns(Some(database)))
+    }
+
+    /// The cause of the removal of a hidden key.
+    pub(crate) fn cause_for(&self, key: &[u8]) -> Cause {
+        self.of_database(split(key).0).map_or(Cause::Request, |running| running.flush.cause())
+    }
+
+    fn count_change(&mut self, flush: &Flush) {
+        for database in flush.databases() {
+            self.changes[usize::from(database)] += 1;
+        }
+    }
+}
+
+/// The present [`Flushes`] of a store.
+#[derive(Default)]
+pub(crate) struct CurrentFlushes {
+    /// Saves the lock while no flush is running.
+    is_running: AtomicBool,
+    /// Last in the lock order.
+    flushes: Mutex<Arc<Flushes>>,
+}
+
+impl CurrentFlushes {
+    pub(crate) fn get(&self) -> Arc<Flushes> {
+        Arc::clone(&self.flushes.locked())
+    }
+
+    #[inline]
+    pub(crate) fn is_running(&self) -> bool {
         self.is_running.load(Ordering::SeqCst)
     }
 
-    /// Whether a stored key counts as missing, whatever the store has.
-    #[must_use]
-    pub fn hides(&self, key: &[u8]) -> bool {
-        self.is_running() && self.hiding(key, |_| ()).is_some()
-    }
-
-    /// Interrupts all flushes. Call it when the keys may have been written elsewhere, as after a change of the leader.
-    pub fn clear(&self) {
-        self.change(|leases| *leases = Leases { term: leases.term + 1, ..Leases::default() });
-    }
-
-    /// Passes a flush that hides the key to `inspect`.
-    fn hiding<T>(&self, key: &[u8], inspect: impl FnOnce(&Flush) -> T) -> Option<T> {
-        let hash = self.hasher.hash_one(key);
-        let leases = self.leases.locked();
-        let hides = |running: &&Running| running.flush.covers(key) && !running.rewritten.contains(&hash);
-        leases.running.iter().find(hides).map(|running| inspect(&running.flush))
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
-        let mut leases = self.leases.locked();
-        let result = change(&mut leases);
-        self.is_running.store(!leases.running.is_empty(), Ordering::SeqCst);
-        result
-    }
-}
-
-/// The flushes as one draft sees them. A draft that serves no client, such as a rehearsal, sees none.
-#[derive(Default)]
-pub struct DraftFlushes {
-    shared: Option<Arc<Flushes>>,
-    is_running: bool,
-    now: u64,
-    /// The flushes that begin after this draft, each with the term in which it was requested.
-    requested: Vec<(Flush, u64)>,
-    /// The hashes of the keys that this draft stores, if a flush is running.
-    rewritten: Vec<u64>,
-}
-
-impl DraftFlushes {
+    /// Like [`get`](Self::get); `None` if no key is hidden.
     #[inline]
-    pub(crate) fn share(&mut self, flushes: &Arc<Flushes>, now: u64) {
-        if flushes.is_running() {
-            flushes.change(|leases| leases.running.retain(|running| running.until_ms > now));
-            self.is_running = flushes.is_running();
-        }
-        self.shared = Some(Arc::clone(flushes));
-        self.now = now;
+    pub(crate) fn if_running(&self) -> Option<Arc<Flushes>> {
+        self.is_running().then(|| self.get())
     }
 
-    /// Begins a flush when this draft is kept. The request must lock all keys. Returns `false` during a pause.
-    pub fn begin(&mut self, flush: Flush) -> bool {
-        let (is_paused, term) = self.change(|leases| {
-            let is_in_the_way = |pause: &Pause| pause.until_ms > self.now && overlap(pause.database, flush.database);
-            (leases.pauses.iter().any(is_in_the_way), leases.term)
-        });
-        if !is_paused {
-            self.requested.push((flush, term));
-        }
-        !is_paused
-    }
-
-    /// Extends the lease of a flush, and replaces its notice. Returns `false` if the flush was interrupted.
-    #[must_use]
-    pub fn renew(&self, id: u64, notice: Option<Notice>) -> bool {
-        self.change(|leases| {
-            let Some(running) = leases.running.iter_mut().find(|running| running.flush.id == id) else { return false };
-            running.until_ms = self.now + LEASE_MS;
-            running.flush.notice = notice;
-            true
-        })
-    }
-
-    /// Begins or extends a pause, in which no further flush of a database begins. The request must lock all keys.
-    pub fn pause(&self, id: u64, database: Option<u8>) {
-        self.change(|leases| {
-            leases.pauses.retain(|pause| pause.id != id && pause.until_ms > self.now);
-            leases.pauses.push(Pause { id, database, until_ms: self.now + LEASE_MS });
+    /// Notes that the record of a flush has been stored with this sequence.
+    pub(crate) fn begin(&self, flush: Flush, sequence: u64) {
+        self.change(|flushes| {
+            debug_assert!(!flushes.is_running_in(flush.database), "two running flushes never share a database");
+            flushes.count_change(&flush);
+            flushes.running.push(RunningFlush { flush, sequence });
         });
     }
 
-    /// Ends a flush or a pause.
-    pub fn end(&self, id: u64) {
-        self.change(|leases| {
-            leases.running.retain(|running| running.flush.id != id);
-            leases.pauses.retain(|pause| pause.id != id);
-        });
-    }
-
-    /// The flushes of a database; `None` stands for all databases.
-    #[must_use]
-    pub fn state(&self, database: Option<u8>) -> FlushState {
-        if self.requested.iter().any(|(flush, _)| overlap(flush.database, database)) {
-            return FlushState::Running;
-        }
-        self.change(|leases| leases.state(database))
-    }
-
-    /// Whether a key that the draft has not changed counts as missing.
-    #[inline]
-    pub(crate) fn hides(&self, key: &[u8]) -> bool {
-        self.is_running && self.shared.as_ref().is_some_and(|shared| shared.hides(key))
-    }
-
-    /// Whether the index of a database may count hidden keys.
-    pub(crate) fn may_hide_in(&self, database: u8) -> bool {
-        self.is_running && self.state(Some(database)) == FlushState::Running
-    }
-
-    /// The message for the removal of a hidden key.
-    pub(crate) fn notice_of(&self, key: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
-        let notice = self.shared.as_ref()?.hiding(key, |flush| flush.notice)??;
-        Some(notice(key))
-    }
-
-    /// Records the keys that the draft stores.
-    #[inline]
-    pub(crate) fn record_stored<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]>) {
-        if let Some(shared) = self.shared.as_ref().filter(|_| self.is_running) {
-            self.rewritten.extend(keys.filter(|key| !is_internal(key)).map(|key| shared.hasher.hash_one(key)));
-        }
-    }
-
-    /// Stops hiding the keys that the draft has stored, and then begins the requested flushes.
-    #[inline]
-    pub fn commit(self) {
-        if !self.rewritten.is_empty() || !self.requested.is_empty() {
-            self.commit_changes();
-        }
-    }
-
-    fn commit_changes(self) {
-        self.change(|leases| {
-            for running in &mut leases.running {
-                running.rewritten.extend(&self.rewritten);
-            }
-            for (flush, term) in &self.requested {
-                if *term == leases.term {
-                    leases.begin(flush.clone(), self.now + LEASE_MS);
-                }
+    /// Notes that a record has been removed.
+    pub(crate) fn end(&self, record_key: &[u8]) {
+        self.change(|flushes| {
+            if let Some(place) = flushes.running.iter().position(|running| running.flush.record_key() == record_key) {
+                let ended = flushes.running.remove(place);
+                flushes.count_change(&ended.flush);
             }
         });
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
-        match &self.shared {
-            Some(shared) => shared.change(change),
-            None => change(&mut Leases::default()),
-        }
+    fn change(&self, change: impl FnOnce(&mut Flushes)) {
+        let mut flushes = self.flushes.locked();
+        change(Arc::make_mut(&mut flushes));
+        self.is_running.store(!flushes.running.is_empty(), Ordering::SeqCst);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn draft_at(flushes: &Arc<Flushes>, now: u64) -> DraftFlushes {
-        let mut draft = DraftFlushes::default();
-        draft.share(flushes, now);
-        draft
-    }
-
-    fn requesting(flushes: &Arc<Flushes>, id: u64) -> DraftFlushes {
-        let mut draft = draft_at(flushes, 0);
-        assert!(draft.begin(Flush { id, database: Some(0), prefix: b"a".to_vec(), notice: None }));
-        draft
-    }
-
-    fn storing(flushes: &Arc<Flushes>, key: &[u8]) -> DraftFlushes {
-        let mut draft = draft_at(flushes, 0);
-        draft.record_stored([key].into_iter());
-        draft
-    }
-
-    #[test]
-    fn a_flush_hides_its_keys_until_a_kept_round_stores_them() {
-        let flushes = Arc::<Flushes>::default();
-        drop(requesting(&flushes, 1));
-        assert!(!flushes.hides(b"a1"), "the round was discarded");
-
-        requesting(&flushes, 1).commit();
-        drop(storing(&flushes, b"a1"));
-        storing(&flushes, b"a2").commit();
-        let keys: [&[u8]; 4] = [b"a1", b"a2", b"b", b"\0kvs/1/a1"];
-        assert_eq!(keys.map(|key| flushes.hides(key)), [true, false, false, false]);
-
-        requesting(&flushes, 1).commit();
-        assert!(!flushes.hides(b"a2"), "a request that is sent again begins no second flush");
-        requesting(&flushes, 2).commit();
-        assert!(flushes.hides(b"a2"));
-    }
-
-    #[test]
-    fn a_flush_ends_with_its_lease_or_its_term() {
-        let flushes = Arc::<Flushes>::default();
-        requesting(&flushes, 1).commit();
-        assert!(draft_at(&flushes, LEASE_MS - 1).renew(1, None));
-        assert!(draft_at(&flushes, LEASE_MS).hides(b"a"));
-        assert!(!draft_at(&flushes, 2 * LEASE_MS).renew(1, None));
-        assert!(!flushes.is_running());
-
-        let late = requesting(&flushes, 2);
-        flushes.clear();
-        late.commit();
-        assert!(!flushes.is_running());
-    }
-
-    #[test]
-    fn a_pause_delays_only_the_flushes_of_its_database() {
-        let flushes = Arc::<Flushes>::default();
-        draft_at(&flushes, 0).pause(1, Some(3));
-        let begins =
-            |database, now| draft_at(&flushes, now).begin(Flush { id: 2, database, prefix: Vec::new(), notice: None });
-        assert_eq!([Some(3), None, Some(4)].map(|database| begins(database, 0)), [false, false, true]);
-        assert!(begins(Some(3), LEASE_MS));
+impl std::fmt::Debug for CurrentFlushes {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.get().fmt(formatter)
     }
 }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::error::Result;
 use crate::execution::draft::Change;
+use crate::execution::flushes::Flush;
 use crate::interface::database::{belongs_to, split};
 use crate::interface::limits::MAX_PAGE_KEYS;
 use crate::interface::scan::{Page, Scan};
@@ -57,7 +58,13 @@ pub(crate) struct Listings {
 struct Notes {
     database: u8,
     prefix: Vec<u8>,
-    writes: Mutex<Vec<(Vec<u8>, ExistsUntil)>>,
+    writes: Mutex<Vec<Note>>,
+}
+
+enum Note {
+    Write(Vec<u8>, ExistsUntil),
+    /// All keys with this prefix are gone.
+    Flush(Vec<u8>),
 }
 
 /// Notes writes until it is dropped.
@@ -82,8 +89,17 @@ impl Listings {
             for (key, until) in writes.clone() {
                 let name = split(key).1;
                 if belongs_to(key, notes.database) && name.starts_with(&notes.prefix) {
-                    noted.push((name.to_vec(), until));
+                    noted.push(Note::Write(name.to_vec(), until));
                 }
+            }
+        }
+    }
+
+    /// Notes a flush that hides its keys.
+    pub(crate) fn note_flush(&self, flush: &Flush) {
+        for notes in &*self.running.locked() {
+            if flush.databases().any(|database| database == notes.database) {
+                notes.writes.locked().push(Note::Flush(flush.prefix.clone()));
             }
         }
     }
@@ -106,10 +122,13 @@ impl Listings {
             let written = take(&mut *noting.notes.writes.locked());
             let now = clock.now();
 
-            let scanned = page.entries.into_iter().map(|entry| (entry.key, ExistsUntil::of(true, entry.expires_at)));
-            for (key, until) in scanned.chain(written) {
-                if (listing.is_wanted)(&key) {
-                    found.update(key, until, now);
+            let scanned =
+                page.entries.into_iter().map(|entry| Note::Write(entry.key, ExistsUntil::of(true, entry.expires_at)));
+            for note in scanned.chain(written) {
+                match note {
+                    Note::Write(key, until) if (listing.is_wanted)(&key) => found.update(key, until, now),
+                    Note::Write(..) => {}
+                    Note::Flush(prefix) => found.remove_with_prefix(&prefix),
                 }
             }
             if !(listing.fits)(found.keys.len(), found.bytes) {
@@ -161,6 +180,11 @@ impl Found {
         if previous.is_some() {
             self.bytes -= bytes;
         }
+    }
+
+    fn remove_with_prefix(&mut self, prefix: &[u8]) {
+        self.keys.retain(|key, _| !key.starts_with(prefix));
+        self.bytes = self.keys.keys().map(Vec::len).sum();
     }
 
     fn existing_at(self, now: u64) -> Vec<Vec<u8>> {

@@ -22,8 +22,9 @@ use paged_strings::PagedStrings;
 pub use paged_strings::Watchers;
 
 use crate::error::{Error, Result};
+use crate::execution::cause::Cause;
 use crate::execution::draft::{CacheUpdate, Changed, Content, ContentChange, Draft, Sealed, SealedHead};
-use crate::execution::flushes::DraftFlushes;
+use crate::execution::flushes::Flush;
 use crate::execution::program::{Program, run_within_limits};
 use crate::execution::stamps::DraftStamps;
 use crate::execution::write_counts::WrittenDatabases;
@@ -84,6 +85,8 @@ impl Work {
 pub struct Admission<'a> {
     /// How long a full disk accepts the request.
     pub share: ReserveShare,
+    /// Whether the request begins a flush.
+    pub is_flush: bool,
     changes: &'a [Changed<'a>],
 }
 
@@ -100,7 +103,7 @@ impl<'a> Admission<'a> {
             None if contents().any(is_head) => ReserveShare::Producer,
             None => ReserveShare::Nothing,
         };
-        Self { share, changes }
+        Self { share, is_flush: false, changes }
     }
 
     /// The changed keys of clients, each with its new type as it is stored; `None` for a removal.
@@ -138,8 +141,8 @@ pub struct Round {
     pub cache_update: CacheUpdate,
     /// The writes of watched keys, to be committed if the round is kept.
     pub stamps: DraftStamps,
-    /// What the flushes must learn if the round is kept.
-    pub flushes: DraftFlushes,
+    /// The flush that the round begins. It then has no other request.
+    pub flush: Option<Flush>,
     /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
     pub has_missed: bool,
     /// The payload of a request's panic.
@@ -175,6 +178,7 @@ struct Running<'d, 'w> {
     history: History,
     strings: PagedStrings<'w>,
     written: WrittenDatabases,
+    flush: Option<Flush>,
     result_bytes: usize,
     panic: Option<Box<dyn Any + Send>>,
 }
@@ -187,6 +191,7 @@ impl<'d, 'w> Running<'d, 'w> {
             history: History::with_capacity(requests),
             strings: PagedStrings::new(watchers),
             written: WrittenDatabases::default(),
+            flush: None,
             result_bytes: 0,
             panic: None,
         }
@@ -214,28 +219,29 @@ impl<'d, 'w> Running<'d, 'w> {
     /// Admits the changes of the request, and adds them to the history. Returns `false` if they need the next round.
     fn record_changes(&mut self, admit: &mut impl FnMut(&Admission<'_>) -> Result<()>) -> Result<bool> {
         self.draft.request.check()?;
-        self.draft.request.expired.sort_unstable();
-        let Self { draft, history, strings, written, .. } = self;
+        self.draft.request.ended.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        let Self { draft, ran, history, strings, written, .. } = self;
         let request = &draft.request;
         let changes = draft.changes_of_request();
-        if strings.need_next_round(history, &changes) {
+        let is_flush = request.flush.is_some();
+        if is_flush && !ran.is_empty() || strings.need_next_round(history, &changes) {
             return Ok(false);
         }
-        admit(&Admission::new(request.needs_space, request.granted, &changes))?;
+        admit(&Admission { is_flush, ..Admission::new(request.needs_space, request.granted, &changes) })?;
 
         for &changed in &changes {
             if request.is_changed && !draft.is_upkeep(changed) {
                 written.add(changed.key);
             }
-            let has_expired = request.expired.binary_search_by_key(&changed.key, Vec::as_slice).is_ok();
+            let cause = request.cause_of(changed);
+            let has_expired = cause == Cause::Expiry;
             let is_pinned = changed.content.is_some_and(Content::is_paged)
                 && strings.prepare(history, changed, has_expired || request.has_stored_pages);
             let is_replacement = !has_expired && history.only_changes_elements_again(changed);
             let replaced = if is_replacement { history.take_last_change(changed.slot) } else { None };
 
             let key = replaced.map_or_else(|| changed.key.to_vec(), |replaced| replaced.key);
-            history
-                .push_change(changed.slot, KeyStep { key, content: changed.content.cloned(), has_expired, is_pinned });
+            history.push_change(changed.slot, KeyStep { key, content: changed.content.cloned(), cause, is_pinned });
         }
         Ok(true)
     }
@@ -244,7 +250,11 @@ impl<'d, 'w> Running<'d, 'w> {
         let request = &mut self.draft.request;
         self.result_bytes += result.as_ref().map_or(0, Outcome::value_bytes);
         self.ran.push(Ran { result, has_effect: request.has_effect(), is_refused: false });
-        self.history.expired_keys += request.expired.len() as u64;
+        self.history.expired_keys += request.expired_keys().count() as u64;
+        if let Some(flush) = request.flush.take() {
+            self.written.add_all(flush.databases());
+            self.flush = Some(*flush);
+        }
         for (channel, payload) in request.take_messages() {
             self.history.push(Step::Message { channel, payload });
         }
@@ -254,15 +264,14 @@ impl<'d, 'w> Running<'d, 'w> {
     }
 
     fn is_full(&self) -> bool {
-        self.result_bytes + self.history.bytes.max(self.draft.changed_bytes()) >= MAX_BYTES
+        self.flush.is_some() || self.result_bytes + self.history.bytes.max(self.draft.changed_bytes()) >= MAX_BYTES
     }
 
     fn finish(self) -> Round {
-        let Self { mut draft, ran, mut history, written, panic, .. } = self;
+        let Self { mut draft, ran, mut history, written, flush, panic, .. } = self;
         let has_missed = draft.has_missed();
         let upkeep_keys = draft.upkeep_keys();
         let stamps = std::mem::take(&mut draft.stamps);
-        let flushes = draft.take_flushes();
         let Sealed { changes, heads, update: cache_update } = draft.seal();
 
         let mut silent_keys = Vec::new();
@@ -280,7 +289,7 @@ impl<'d, 'w> Running<'d, 'w> {
             written,
             cache_update,
             stamps,
-            flushes,
+            flush,
             has_missed,
             panic,
         }

@@ -67,4 +67,8 @@ impl WrittenDatabases {
             self.0 |= 1 << split(key).0;
         }
     }
+
+    pub(crate) fn add_all(&mut self, databases: impl Iterator<Item = u8>) {
+        databases.for_each(|database| self.0 |= 1 << database);
+    }
 }

@@ -3,7 +3,8 @@
 //!
 //! Invariants:
 //! * the changes of one call are one atomic batch, which has only the last change of each key;
-//! * the stored data and the results don't depend on which entries a member applies together.
+//! * the stored data and the results don't depend on which entries a member applies together. The caller
+//!   passes the entry that begins a flush alone, because a batch does not keep the order of its changes.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
@@ -16,7 +17,9 @@ use super::read::{Found, Reader};
 use super::record::Write;
 use super::response::PendingResponse;
 use crate::error::Result;
+use crate::execution::cause::Cause;
 use crate::execution::draft::{Change, ContentChange};
+use crate::execution::flushes::FLUSHED_AT;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
@@ -43,6 +46,8 @@ pub enum Presence {
     Missing,
     /// The store has the key, but it has expired. The expiry of fields does not count, because the leader decides on it.
     Expired,
+    /// The store has the key, but its whole database was flushed.
+    Flushed,
     /// The key exists.
     Live,
 }
@@ -50,6 +55,10 @@ pub enum Presence {
 impl Presence {
     fn of_stored(expires_at: Option<u64>, now: u64) -> Self {
         if expires_at.is_some_and(|at| at <= now) { Self::Expired } else { Self::Live }
+    }
+
+    fn of_hidden(cause: Cause) -> Self {
+        if cause == Cause::Flush { Self::Flushed } else { Self::Live }
     }
 }
 
@@ -128,7 +137,10 @@ impl<'a> LastWrites<'a> {
             }
             Entry::Vacant(place) => {
                 let found = self.reader.find(hash, write.key, false)?;
-                let presence = found.content.as_ref().map(|old| Presence::of_stored(old.expires_at, now));
+                let presence = found.content.as_ref().map(|old| match old.expires_at {
+                    Some(FLUSHED_AT) => Presence::of_hidden(self.reader.flushes.get().cause_for(write.key)),
+                    expires_at => Presence::of_stored(expires_at, now),
+                });
                 place.insert(self.writes.len());
                 self.writes.push(write);
                 self.found.push(found);

@@ -15,6 +15,7 @@ use super::compaction::Compactor;
 use super::compaction_trigger::backlog_bytes;
 use super::eviction::Evictor;
 use super::expiry::ExpiryRemover;
+use super::flush_sweeper::FlushSweeper;
 use super::headroom::Headroom;
 use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Path, Writer};
@@ -56,6 +57,7 @@ pub(super) struct Core {
     pub(super) updater: Updater,
     pub(super) queue: RoundQueue,
     pub(super) remover: ExpiryRemover,
+    pub(super) flush_sweeper: FlushSweeper,
     pub(super) compactor: Compactor,
     pub(super) scrubber: Scrubber,
     pub(super) background: Arc<Background>,
@@ -80,7 +82,12 @@ impl Core {
             start.last.full_bytes,
             recovery.replayed_bytes,
         ));
-        let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
+        let reader = Reader {
+            index: Arc::clone(&index),
+            log: Arc::clone(&log),
+            clock: options.clock.clone(),
+            flushes: Arc::default(),
+        };
         let headroom = |cache| Headroom::new(cache, Arc::clone(&log), Arc::clone(&usage), options.segment_bytes);
         let cache_bytes = options.node_cache_bytes.unwrap_or(DEFAULT_BYTES);
         let writer = Arc::new(Writer {
@@ -138,6 +145,7 @@ impl Core {
             updater,
             queue: RoundQueue::default(),
             remover,
+            flush_sweeper: FlushSweeper::default(),
             compactor,
             background,
             lock: Mutex::new(Some(lock)),
@@ -174,10 +182,6 @@ impl Core {
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let path = match &operation {
-            Operation::Get { .. } if self.writer.feed.flushes.is_running() => {
-                self.updater.run(Work::Operation(operation), completion.take().expect(PENDING));
-                return self.reader.log.commit.request_commit();
-            }
             Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
             _ if self.writer.feed.wants_strings() => Ok(Path::Draft),
             Operation::Set { key, value } => {
@@ -217,9 +221,8 @@ impl Core {
     /// Runs an operation and blocks until its data is durable. A get of a durable value needs no completion.
     pub(super) fn execute(&self, operation: Operation) -> Result<Outcome> {
         let log = &self.reader.log;
-        let key = match &operation {
-            Operation::Get { key } if !self.writer.feed.flushes.is_running() => key,
-            _ => return wait(log, |completion| self.begin(operation, completion)),
+        let Operation::Get { key } = &operation else {
+            return wait(log, |completion| self.begin(operation, completion));
         };
         match self.writer.loader().get(key)? {
             Some((result, sequence)) => wait_until_visible(log, sequence).and(result),
@@ -293,6 +296,18 @@ impl Core {
         }
     }
 
+    /// The last steps of closing a sealed log. The store opens without them too.
+    fn finish_files(&self) {
+        let Reader { log, flushes, .. } = &self.reader;
+        if log.segments.has_flush_mark()
+            && !flushes.is_running()
+            && let Err(error) = log.unmark_flush(log.segments.flush_marks())
+        {
+            tracing::warn!(%error, "cannot record the end of a flush, so older programs can't open the store");
+        }
+        self.compactor.checkpointer.write_at_close();
+    }
+
     /// Keeps the directory locked until the result is dropped, even if the store is closed meanwhile. Call this before
     /// accessing files by name. Reads of keys do not need the lock: they use open files, and sealed files are not
     /// overwritten while they are in use.
@@ -325,7 +340,7 @@ impl Service for Core {
         let (log, _running) = (&self.reader.log, self.background.begin_job());
         let sealed = match self.updater.is_read_only {
             true => Ok(()),
-            false => log.seal_all().inspect(|()| self.compactor.checkpointer.write_at_close()),
+            false => log.seal_all().inspect(|()| self.finish_files()),
         };
         let missing = sealed.map(|()| missing_files(&log.segments, |_| false));
         // From here on, only callers of `hold_directory_lock` access the directory.

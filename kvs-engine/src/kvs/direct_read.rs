@@ -29,10 +29,6 @@ pub(super) fn run(updater: &Updater, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMu
 }
 
 fn run_locked(updater: &Updater, hash_of: impl Fn(&[u8]) -> KeyHash, read: &mut dyn FnMut(&mut Draft<'_>)) -> bool {
-    if updater.writer.feed.flushes.is_running() {
-        return false;
-    }
-
     let reader = &updater.writer.reader;
     let mut source = |key: &[u8], wants_value| {
         let found = updater.writer.loader().find(hash_of(key), key, wants_value)?;

@@ -18,6 +18,8 @@ mod key_hash;
 mod residents;
 mod shard;
 
+use std::ops::Range;
+
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
@@ -70,6 +72,11 @@ pub(super) fn space_of(key: &[u8]) -> usize {
         true => PAGE_SPACE,
         false => split(key).0.into(),
     }
+}
+
+/// The spaces that have the keys of one database, or else of all.
+pub(super) fn spaces_of(database: Option<u8>) -> Range<usize> {
+    database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1)
 }
 
 fn empty_space() -> Box<[Mutex<Shard>]> {

@@ -7,6 +7,7 @@ use super::index::{KeyHash, MAX_UNRESIDENT_BYTES, Resident, SHARDS};
 use super::read::{Found, Reader};
 use crate::error::{Error, Result};
 use crate::execution::draft::Content;
+use crate::execution::flushes::FLUSHED_AT;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
 use crate::pages::node_cache::NodeCache;
@@ -93,6 +94,9 @@ impl Loader<'_> {
     }
 
     fn add(self, &Sighting { key, hash, writes, sequence, .. }: &Sighting<'_>, content: Content) {
+        if content.expires_at == Some(FLUSHED_AT) {
+            return;
+        }
         let resident = Resident::new(key, content, sequence);
         self.reader.index.lock(hash).residents.add(hash.bits, resident, writes, &self.nodes.residents);
         self.make_room();

@@ -2,8 +2,8 @@
 //! record and points the index at that record. The response waits until the record is durable; the caller requests the
 //! commit.
 //!
-//! This direct path is only for strings that nobody watches. If a key has a head or has had a `WATCH`, if the feed
-//! wants strings, or during a flush, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and
+//! This direct path is only for strings that nobody watches. If a key has a head or has had a `WATCH`, or if the feed
+//! wants strings, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and
 //! the events.
 //!
 //! Invariants:
@@ -16,6 +16,7 @@
 use super::background::Background;
 use super::batch::{EncodedBatch, Shards, last_of_each_key, lock_shards, purpose_of};
 use super::checkpoint::scheduler::CheckpointScheduler;
+use super::flush_records;
 use super::headroom::Headroom;
 use super::index::{KeyHash, PAGE_SPACE, SPACES, Shard, space_of};
 use super::key_locks::KeyLocks;
@@ -27,6 +28,7 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
 use crate::error::{Error, Result};
 use crate::execution::feed::Feed;
+use crate::execution::flushes::is_record;
 use crate::execution::listings::ExistsUntil;
 use crate::execution::moving::SHARD_KEY;
 use crate::interface::completion::Completion;
@@ -134,7 +136,7 @@ impl Writer {
     #[inline]
     fn needs_draft(&self, key: &[u8], found: &Found) -> bool {
         let feed = &*self.feed;
-        found.is_head() || feed.wants_strings() || feed.stamps.is_watched(key) || feed.flushes.is_running()
+        found.is_head() || feed.wants_strings() || feed.stamps.is_watched(key)
     }
 
     /// Raises the format version if older programs would misread a write. Call it before locking a shard.
@@ -142,6 +144,7 @@ impl Writer {
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
         let version = match space_of(write.key) {
             _ if write.value.is_none() => return Ok(()),
+            PAGE_SPACE if is_record(write.key) => return self.reader.log.mark_flush(),
             _ if write.value.is_some_and(|value| paged_length(write.kind, value).is_some()) => PAGED_STRINGS_VERSION,
             _ if write.field_times().is_some() => FIELD_TIMES_VERSION,
             _ if write.kind != Kind::String && write.value.is_some_and(has_journal) => JOURNAL_VERSION,
@@ -324,6 +327,9 @@ impl Writer {
         }
         if new.is_none() {
             shard.removed_at = placed.sequence;
+        }
+        if hash.space() == PAGE_SPACE && is_record(write.key) {
+            flush_records::follow(&self.reader, &self.feed.listings, write, placed.sequence);
         }
     }
 }

@@ -11,7 +11,7 @@
 use super::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Start, Unusable};
 use super::core::{Access, Core};
 use super::location::MAX_SEGMENT_BYTES;
-use super::replay;
+use super::{flush_records, replay};
 use crate::error::{Error, Measure, Result};
 use crate::interface::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use crate::interface::stats::Stats;
@@ -81,7 +81,9 @@ pub(super) fn recover(
         }
     }
     let recovery = Stats { torn_bytes, replayed_bytes, ..Stats::default() };
-    Ok(Core::new(log, start, recovery, options, access, StdArc::from(lock)))
+    let core = Core::new(log, start, recovery, options, access, StdArc::from(lock));
+    flush_records::load(&core.reader)?;
+    Ok(core)
 }
 
 /// Loads the initial state for the replay: the checkpoint if it is usable, otherwise an empty index.

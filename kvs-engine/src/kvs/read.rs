@@ -13,6 +13,7 @@ use super::record::{self, Elements, Part, RecordError, Text};
 use super::response::StoreLog;
 use crate::error::Result;
 use crate::execution::draft::{Content, Held};
+use crate::execution::flushes::{CurrentFlushes, FLUSHED_AT};
 use crate::interface::kind::Kind;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
@@ -85,11 +86,12 @@ pub(super) struct Found {
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
     /// The record's type, expiry time and, if requested, its value. This field is set even if the record has expired.
+    /// A key that a flush hides has expired at [`FLUSHED_AT`].
     pub(super) content: Option<Content>,
     /// See [`Lookup::writes`]; `None` if the content is that of a resident.
     pub(super) writes: Option<u64>,
     /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
-    /// this is the sequence of its record. For a missing key, this is the sequence of the last removal in the key's
+    /// this is the sequence of its record, or of the flush that hides it. For a missing key, this is the sequence of the last removal in the key's
     /// shard. That removal may have removed this key, and a crash could still undo the removal.
     pub(super) sequence: u64,
 }
@@ -117,6 +119,7 @@ pub(super) struct Reader {
     pub(super) index: Arc<Index>,
     pub(super) log: Arc<StoreLog>,
     pub(super) clock: Clock,
+    pub(super) flushes: Arc<CurrentFlushes>,
 }
 
 impl Reader {
@@ -217,13 +220,34 @@ impl Reader {
     /// As [`search`](Self::search).
     #[inline]
     pub(super) fn find(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
+        if self.flushes.is_running() {
+            return self.find_during_flush(hash, key, wants_value);
+        }
+        self.find_stored(hash, key, wants_value)
+    }
+
+    #[cold]
+    fn find_during_flush(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
+        let flushes = self.flushes.get();
+        let mut found = self.find_stored(hash, key, wants_value)?;
+        if let Some(content) = &mut found.content
+            && let Some(running) = flushes.hiding(key, found.sequence)
+        {
+            content.expires_at = Some(FLUSHED_AT);
+            found.sequence = running.sequence;
+        }
+        Ok(found)
+    }
+
+    #[inline]
+    fn find_stored(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
         match hash.stray() {
             None => self.find_at(hash, key, wants_value),
             Some(stray) => find_at_either(hash, stray, &|hash| self.find_at(hash, key, wants_value)),
         }
     }
 
-    /// Like [`find`](Self::find), but always reads the record. A resident would hide its damage.
+    /// Like [`find`](Self::find), but always reads the record, and ignores flushes. A resident would hide its damage.
     pub(super) fn read_record(&self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
         let hash = self.index.hash(key);
         let read_at = |hash| self.read_candidates(self.look_up(hash), hash, key, wants_value);

@@ -1,5 +1,5 @@
-//! Removes the *remains* of deleted data, which a compaction would copy because their records are live: expired keys
-//! and fields, journals with the pages that they patch, and the trash.
+//! Removes the *remains* of deleted data, which a compaction would copy because their records are live: flushed
+//! keys, expired keys and fields, journals with the pages that they patch, and the trash.
 //!
 //! Invariant: only the remains that exist at the start must go, so the work ends although clients keep writing.
 
@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use super::core::Core;
 use super::index::TRASH_SPACE;
 use super::record::Part;
-use super::scan;
+use super::{flush_records, scan};
 use crate::backend::Backend;
 use crate::collection::{Retire, Sweep, Trim};
 use crate::error::{Error, Result};
@@ -51,6 +51,7 @@ pub(super) struct Remains<'a> {
 
 impl Remains<'_> {
     pub(super) fn remove(&self) -> Result<()> {
+        self.finish_flushes()?;
         let mut left = None::<BTreeSet<u128>>;
         for _ in 0..MAX_SEARCHES {
             let mut journals = self.search()?;
@@ -66,6 +67,17 @@ impl Remains<'_> {
             }
         }
         Err(failed("the journal of a collection can't be retired; check the free space, and run kvs-server verify"))
+    }
+
+    /// Sweeps until the flushes that are running now have ended.
+    fn finish_flushes(&self) -> Result<()> {
+        let Core { reader, flush_sweeper, .. } = self.core;
+        let wanted = reader.flushes.get();
+        while reader.flushes.get().running_in(None).any(|flush| wanted.running_in(None).any(|it| it == flush)) {
+            flush_sweeper.step(reader, self.writer)?;
+            (self.catch_up)()?;
+        }
+        flush_records::unmark_if_idle(reader, &self.core.writer.key_locks)
     }
 
     /// Reads the log in file order. Removes what has expired, and returns the journals.
@@ -141,7 +153,7 @@ impl Remains<'_> {
     fn trash(&self) -> Result<Vec<Vec<u8>>> {
         let (mut scan, mut keys) = (Scan { values: false, ..Scan::default() }, Vec::new());
         loop {
-            let (page, _) = scan::read_page(&self.core.reader, None, &scan, TRASH_SPACE..TRASH_SPACE + 1, None)?;
+            let (page, _) = scan::read_page(&self.core.reader, None, None, &scan, TRASH_SPACE..TRASH_SPACE + 1, None)?;
             scan.after.clone_from(&page.next);
             keys.extend(page.into_keys());
             if scan.after.is_none() {

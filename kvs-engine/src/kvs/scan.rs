@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use super::cold::request_if_cold;
-use super::index::{Index, KeyHash, SHARDS, shards_of};
+use super::index::{Index, KeyHash, SHARDS, shards_of, spaces_of};
 use super::location::Location;
 use super::mutate::Writer;
 use super::paged::find_joined;
@@ -20,6 +20,7 @@ use super::record::Text;
 use super::response::wait_until_visible;
 use crate::error::Result;
 use crate::execution::draft::{KeyPage, check_listed, collect_listed};
+use crate::execution::flushes::Flushes;
 use crate::interface::kind::Kind;
 use crate::interface::limits::MAX_PAGE_KEYS;
 use crate::interface::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
@@ -39,7 +40,7 @@ const MAX_COLD_RECORDS: usize = 256;
 /// Until a page meets a cold record, it checks only one of this many. A check takes as long as a cached read.
 const COLD_SAMPLE: usize = 8;
 
-/// Reads one page from the index's spaces with these numbers. Without `remove_expired`, it has expired keys too. With
+/// Reads one page from the index's spaces with these numbers. Without `remove_expired`, it has expired and hidden keys too. With
 /// `strings`, it shows a paged string as a string, and otherwise as the list that is stored.
 pub(super) fn scan(
     reader: &Reader,
@@ -49,7 +50,9 @@ pub(super) fn scan(
     spaces: Range<usize>,
 ) -> Result<TypedPage> {
     let mut expired = Vec::new();
-    let (page, mut sequence) = read_page(reader, strings, scan, spaces, remove_expired.map(|_| &mut expired))?;
+    let flushes = remove_expired.and_then(|_| reader.flushes.if_running());
+    let (page, mut sequence) =
+        read_page(reader, strings, flushes.as_deref(), scan, spaces, remove_expired.map(|_| &mut expired))?;
     if let Some(remove_expired) = remove_expired.filter(|_| !expired.is_empty()) {
         remove_expired(expired);
         sequence = reader.log.commit.appended_sequence();
@@ -63,16 +66,18 @@ pub(super) fn page_of_keys(reader: &Reader, database: u8, cursor: u64, count: us
     let is_own = |cursor: &Cursor| cursor.position_in(reader.index.fingerprint(), SHARDS).is_ok();
     let after = Some(Cursor::from_number(cursor)).filter(|after| cursor != 0 && is_own(after));
     let scan = Scan { after, max_keys: count.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
-    let (page, _) = read_page(reader, None, &scan, database.into()..usize::from(database) + 1, None)?;
+    let (page, _) =
+        read_page(reader, None, reader.flushes.if_running().as_deref(), &scan, spaces_of(Some(database)), None)?;
     let next = page.next.as_ref().and_then(Cursor::to_number).unwrap_or(0);
     Ok((page.into_keys().collect(), next))
 }
 
 /// Returns a page, and the sequence that must be durable before a client sees it. With `expired`, the expired keys go
-/// there instead of into the page.
+/// there instead of into the page. The page lacks the keys that `flushes` hide.
 pub(super) fn read_page(
     reader: &Reader,
     strings: Option<&Writer>,
+    flushes: Option<&Flushes>,
     scan: &Scan,
     spaces: Range<usize>,
     mut expired: Option<&mut Vec<Vec<u8>>>,
@@ -84,7 +89,7 @@ pub(super) fn read_page(
     let mut shards = shards.filter(|shard| *shard >= first_shard + skipped_shards).peekable();
     let (mut page, mut buffer, mut entries) = (PageBuilder::new(scan), Vec::new(), Vec::new());
     // The highest sequence among the page's records and the removals in the scanned shards.
-    let mut sequence = 0;
+    let mut sequence = flushes.map_or(0, Flushes::last_sequence);
     let (mut records, mut cold_records) = (0, 0);
     let next = 'page: loop {
         let Some(&shard) = shards.peek() else { break None };
@@ -100,12 +105,13 @@ pub(super) fn read_page(
             if cold_records >= MAX_COLD_RECORDS {
                 break 'page Some(hash);
             }
-            for (_, place) in group {
+            for (_, place) in group.iter().filter(|(_, place)| !is_surely_hidden(flushes, hash, *place, &view)) {
                 if cold_records > 0 || records % COLD_SAMPLE == 0 {
                     cold_records += usize::from(request_if_cold(view.segment(place.slot()), *place));
                 }
                 records += 1;
-                let mut read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
+                let mut read =
+                    read_entry(reader, hash, *place, &view, scan, &mut buffer)?.filter(|it| it.is_visible(flushes));
                 if let Some(writer) = strings
                     && let Some(head) = read.take_if(|scanned| scanned.is_paged)
                 {
@@ -129,9 +135,14 @@ pub(super) fn read_page(
     Ok((page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))), sequence))
 }
 
-/// All stored keys of a database, even those that have expired or are not durable. Unlike a scan, it takes no key lock.
+/// All stored keys of a database, even those that have expired or are not durable, but no hidden ones. Unlike a scan, it
+/// takes no key lock.
 pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
-    check_listed(usize::try_from(reader.index.entries_in(database.into())).unwrap_or(usize::MAX))?;
+    let flushes = reader.flushes.get();
+    let flushes = Some(&*flushes).filter(|flushes| flushes.is_running_in(Some(database)));
+    if flushes.is_none() {
+        check_listed(usize::try_from(reader.index.entries_in(database.into())).unwrap_or(usize::MAX))?;
+    }
     let scan = &Scan { values: false, ..Scan::default() };
     let shards = reader.index.spaces().filter(|space| *space == usize::from(database)).flat_map(shards_of);
     collect_listed(shards.flat_map(|shard| {
@@ -143,10 +154,24 @@ pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
         }
         let (view, mut buffer) = (reader.log.segments.view(), Vec::new());
         places.into_iter().filter_map(move |(bits, place)| {
-            let read = read_entry(reader, KeyHash::at(shard, bits), place, &view, scan, &mut buffer);
-            read.map(|found| found.map(|scanned| scanned.entry.key)).transpose()
+            let hash = KeyHash::at(shard, bits);
+            if is_surely_hidden(flushes, hash, place, &view) {
+                return None;
+            }
+            let read = read_entry(reader, hash, place, &view, scan, &mut buffer);
+            read.map(|found| found.filter(|it| it.is_visible(flushes)).map(|it| it.entry.key)).transpose()
         })
     }))
+}
+
+/// Whether a flush hides an entry, as far as that is known without reading its record: its whole database was flushed
+/// after the last record of its segment.
+fn is_surely_hidden(flushes: Option<&Flushes>, hash: KeyHash, place: Location, view: &View) -> bool {
+    let running = flushes.and_then(|flushes| flushes.of_database(u8::try_from(hash.space()).ok()?));
+    running.is_some_and(|running| {
+        let sealed = view.segment(place.slot()).sealed.get();
+        running.flush.prefix.is_empty() && sealed.is_some_and(|sealed| sealed.last < running.sequence)
+    })
 }
 
 /// The shard and the hash at which a page begins, in a scan of `shards` shards.
@@ -162,6 +187,12 @@ struct Scanned {
     /// When the key or the last of its fields expires.
     ends_at: Option<u64>,
     is_paged: bool,
+}
+
+impl Scanned {
+    fn is_visible(&self, flushes: Option<&Flushes>) -> bool {
+        flushes.is_none_or(|flushes| flushes.hiding(&self.entry.key, self.sequence).is_none())
+    }
 }
 
 /// The head of a paged string as clients see it. For its value, the key is read again, and may have changed. That raises

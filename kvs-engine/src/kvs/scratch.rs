@@ -45,6 +45,7 @@ impl KvStore {
         named: Option<&[Vec<u8>]>,
         keeps: &mut dyn FnMut(&[u8], Option<u64>) -> bool,
     ) -> Result<()> {
+        self.finish_flushes()?;
         let core = self.core();
         let (reader, at_rest) = (&core.reader, core.background.begin_job());
         let mut kept = Vec::new();

@@ -46,9 +46,11 @@ fn show_one(
     show: &mut dyn FnMut(Option<&[u8]>) -> bool,
 ) -> bool {
     let reader = &writer.reader;
+    let flushes = reader.flushes.if_running();
     let may_show = |sequence: u64, expires_at: Option<u64>| {
         let is_expired = expires_at.is_some_and(|at| at <= reader.clock.now());
-        sequence <= visible_sequence && !is_expired
+        let is_hidden = flushes.as_ref().is_some_and(|flushes| flushes.hiding(key, sequence).is_some());
+        sequence <= visible_sequence && !is_expired && !is_hidden
     };
     let Lookup { candidates, removed_at, writes, view } = &match reader.look_up_key(hash, key, true) {
         Indexed::Records(lookup) => lookup,

@@ -16,21 +16,23 @@ use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
 use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
 use super::headroom::Headroom;
-use super::index::{PAGE_SPACE, TRASH_SPACE};
+use super::index::{PAGE_SPACE, TRASH_SPACE, spaces_of};
 use super::paged::{find_joined, join_events};
 use super::response::wait_until_visible;
 use super::verify::{Report, collections, online};
 use super::waiting::Run;
 use super::walk::walk;
-use super::{direct_read, open, prefetch, sample, scan, sets, show};
+use super::{direct_read, flush_records, open, prefetch, sample, scan, sets, show};
 use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet, queue_each};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::{Content, Draft, Effects, Held, KeyPage, Writing};
 use crate::execution::feed::{Event, Feed, WatchedKeys};
+use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
 use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
 use crate::execution::round::Work;
+use crate::execution::stamps::Stamps;
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
 use crate::interface::database::DatabaseStats;
@@ -275,7 +277,7 @@ impl KvStore {
 
     fn show_up_to(&self, sequence: u64, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let core = self.core();
-        if core.background.check_open().is_ok() && !core.writer.feed.flushes.is_running() {
+        if core.background.check_open().is_ok() {
             show::show(&core.writer, core.updater.limits.keys_within(keys), sequence, show);
         }
     }
@@ -344,6 +346,12 @@ impl KvStore {
         self.core().updater.share_cache(draft, writing);
     }
 
+    /// Like [`share_cache`](Self::share_cache), for the draft of a round. It also takes part in these watches, and in the
+    /// flushes of this store.
+    pub fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing, stamps: &StdArc<Stamps>) {
+        self.core().updater.serve_clients(draft, writing, stamps);
+    }
+
     /// Lists the keys of a database for a [`Draft`]; see [`Source::visit_keys`](crate::Source::visit_keys).
     ///
     /// # Errors
@@ -399,6 +407,37 @@ impl KvStore {
     pub fn compact(&self) -> Result<()> {
         self.core().check_writable()?;
         self.core().compactor.compact_all()
+    }
+
+    /// Whether the files may have the record of a flush, so that older programs can't open them.
+    #[must_use]
+    pub fn has_flush_mark(&self) -> bool {
+        self.core().reader.log.segments.has_flush_mark()
+    }
+
+    /// Implements [`Backend::sweep_flushes`]. The changes go to `writer`; without one, no key is removed.
+    ///
+    /// # Errors
+    /// As [`scan`](KvsEngine::scan), and the errors of `writer`.
+    pub fn sweep_flushes_through(&self, writer: Option<&dyn Backend>) -> Result<bool> {
+        let core = self.core();
+        core.check_writable()?;
+        if let Some(writer) = writer {
+            core.flush_sweeper.step(&core.reader, writer)?;
+        }
+
+        let _lock = core.hold_directory_lock()?;
+        flush_records::unmark_if_idle(&core.reader, &core.writer.key_locks)?;
+        Ok(writer.is_some() && core.reader.flushes.is_running())
+    }
+
+    /// Sweeps until no flush is running. Call it only on a store that takes no further entries of a group.
+    ///
+    /// # Errors
+    /// As [`sweep_flushes_through`](Self::sweep_flushes_through).
+    pub fn finish_flushes(&self) -> Result<()> {
+        while self.sweep_flushes()? {}
+        Ok(())
     }
 
     /// The first step of [`Backend::erase`]: removes the live records that hold deleted or expired data. The changes
@@ -653,6 +692,14 @@ impl Backend for KvStore {
         Some(StdArc::clone(&self.core().writer.feed))
     }
 
+    fn flushes(&self) -> StdArc<Flushes> {
+        self.core().reader.flushes.get()
+    }
+
+    fn sweep_flushes(&self) -> Result<bool> {
+        self.sweep_flushes_through(Some(self))
+    }
+
     fn fatal(&self) -> Option<Error> {
         self.core().reader.log.commit.poisoned()
     }
@@ -733,9 +780,11 @@ impl Backend for KvStore {
             return scan.visit_pages(|scan| self.scan_kinds(None, scan), visit);
         }
         core.background.check_open()?;
+        let flushes = core.reader.flushes.get();
         walk(&core.reader, 0..PAGE_SPACE, |_| true, &mut |live| {
             let has_expired = live.part.element.ends_at().is_some_and(|end| end <= core.reader.clock.now());
-            if has_expired || !live.part.key.starts_with(&scan.prefix) {
+            let is_hidden = flushes.hiding(&live.part.key, live.sequence).is_some();
+            if has_expired || is_hidden || !live.part.key.starts_with(&scan.prefix) {
                 return Ok(ControlFlow::Continue(()));
             }
             let mut entry = live.to_entry(scan.values)?;
@@ -745,9 +794,4 @@ impl Backend for KvStore {
             Ok(visit(entry, live.part.element.client_kind()))
         })
     }
-}
-
-/// The parts of the index that have the keys of one database, or else of all.
-fn spaces_of(database: Option<u8>) -> Range<usize> {
-    database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1)
 }

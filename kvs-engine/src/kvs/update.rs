@@ -26,6 +26,7 @@ use crate::execution::draft::{Change, Content, Counting, Draft, KnownSource, Lis
 use crate::execution::expired_fields::reports_expiry;
 use crate::execution::feed::Event;
 use crate::execution::round::{Admission, Round, Watchers, Work};
+use crate::execution::stamps::Stamps;
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
 use crate::interface::database::belongs_to;
@@ -102,6 +103,12 @@ impl Updater {
         );
     }
 
+    /// See [`KvStore::serve_clients`](crate::KvStore::serve_clients).
+    pub(super) fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing, stamps: &StdArc<Stamps>) {
+        self.share_cache(draft, writing);
+        draft.serve_clients(stamps, self.writer.reader.flushes.if_running());
+    }
+
     /// See [`KvStore::count_after`](crate::KvStore::count_after).
     pub(super) fn count_after(&self, database: u8, mut changes: BTreeMap<&[u8], bool>) -> Result<u64> {
         let reader = &self.writer.reader;
@@ -133,10 +140,9 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, written, cache_update, stamps, flushes, panic, .. } =
+        let Round { ran, changes, history, written, cache_update, stamps, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
-                self.share_cache(&mut draft, Writing::Patches);
-                draft.serve_clients(&feed.stamps, &feed.flushes);
+                self.serve_clients(&mut draft, Writing::Patches, &feed.stamps);
                 Round::run(draft, watchers, works, admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
@@ -169,11 +175,9 @@ impl Updater {
                 feed.writes.count(written);
                 cache_update.commit();
                 stamps.commit();
-                flushes.commit();
             }
             Ok(false) => {
                 stamps.commit();
-                flushes.commit();
                 let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);
                 respond_when_visible(&reader.log, sequence, result, completion);

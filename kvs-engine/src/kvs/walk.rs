@@ -25,10 +25,11 @@ const PORTIONS: usize = 32;
 /// The smallest portion, in entries. Each portion costs a pass over the index.
 const MIN_PORTION: usize = 64 * 1024;
 
-/// A live record. It may have expired.
+/// A live record. It may have expired, or be hidden.
 pub(super) struct Live<'a> {
     pub(super) part: &'a Part<'a>,
     pub(super) place: Location,
+    pub(super) sequence: u64,
     corruption: &'a dyn Fn(RecordError) -> Error,
 }
 
@@ -118,7 +119,7 @@ fn walk_segment(
         for (hash, place) in entries {
             let position = hashes.iter().position(|found| *found == hash.in_first_space());
             let part = &parts[position.ok_or_else(|| corruption(RecordError::Misplaced))?];
-            if part.sets() && visit(Live { part, place: *place, corruption })?.is_break() {
+            if part.sets() && visit(Live { part, place: *place, sequence: line.sequence, corruption })?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }

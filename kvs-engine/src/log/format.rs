@@ -32,8 +32,10 @@ pub(crate) const JOURNAL_VERSION: u32 = 9;
 pub(crate) const FIELD_TIMES_VERSION: u32 = 10;
 /// The format version of a log that has had a paged string. An older program would serve it as a damaged list.
 pub(crate) const PAGED_STRINGS_VERSION: u32 = 11;
+/// The format version of a log while it may have the record of a flush. An older program would serve the hidden keys.
+pub(crate) const FLUSH_VERSION: u32 = 12;
 /// The newest format version that this program reads.
-pub(crate) const NEWEST_VERSION: u32 = PAGED_STRINGS_VERSION;
+pub(crate) const NEWEST_VERSION: u32 = FLUSH_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

@@ -36,7 +36,7 @@ use crate::log::format::manifest::{Manifest, SegmentEntry};
 use crate::log::format::{COLLECTIONS_VERSION, EXPIRY_VERSION, FIELD_TIMES_VERSION, PAGED_STRINGS_VERSION, name_of};
 use crate::log::preallocation::Preallocation;
 use crate::storage::Storage;
-use crate::system::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use crate::system::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use crate::system::sync::{Arc, Lock as _, Mutex};
 use holds::Holds;
 use reuse::reuse;
@@ -49,8 +49,12 @@ pub(crate) struct SegmentManager {
     log: String,
     /// The current manifest. This lock is held across I/O while the manifest is written; `log.rs` has the lock order.
     manifest: Mutex<Manifest>,
-    /// The manifest's format version, for readers that don't take its lock.
+    /// The manifest's lasting format version, for readers that don't take its lock.
     version: AtomicU32,
+    /// Whether the manifest has the mark of flushes, for the same readers.
+    has_flush_mark: AtomicBool,
+    /// Counts the calls of [`mark_flush`](Self::mark_flush).
+    flush_marks: AtomicU64,
     /// The highest fsynced sequence. Each new manifest stores this number.
     synced_sequence: Arc<AtomicU64>,
     /// Maps slots to segments. Readers access it without a lock.
@@ -74,7 +78,9 @@ impl SegmentManager {
         Self {
             storage,
             log: manifest.log.clone(),
-            version: AtomicU32::new(manifest.version),
+            version: AtomicU32::new(manifest.lasting_version()),
+            has_flush_mark: AtomicBool::new(manifest.flush.is_some()),
+            flush_marks: AtomicU64::new(0),
             manifest: Mutex::new(manifest),
             synced_sequence,
             table: ArcSwap::from_pointee(table),
@@ -140,6 +146,7 @@ impl SegmentManager {
             }
             _ => Error::Poisoned { reason: format!("replacing the manifest failed: {error}") },
         })?;
+        self.has_flush_mark.store(next.flush.is_some(), Ordering::SeqCst);
         *manifest = next;
         if let Some(added) = added {
             self.change_table(|table| table.insert(Arc::clone(added)));
@@ -173,10 +180,42 @@ impl SegmentManager {
     /// As [`change_manifest`](Self::change_manifest).
     pub(super) fn raise_version(&self, version: u32) -> Result<()> {
         if self.version.load(Ordering::Acquire) < version {
-            self.change_manifest(None, |manifest| manifest.version = manifest.version.max(version))?;
+            self.change_manifest(None, |manifest| manifest.raise_version(version))?;
             self.version.fetch_max(version, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Whether the log may contain the records of flushes.
+    pub(crate) fn has_flush_mark(&self) -> bool {
+        self.has_flush_mark.load(Ordering::SeqCst)
+    }
+
+    /// See [`Manifest::counts_flush_at`].
+    pub(crate) fn counts_flush_at(&self, sequence: u64) -> bool {
+        self.manifest.locked().counts_flush_at(sequence)
+    }
+
+    /// How often the mark of flushes has been requested.
+    pub(crate) fn flush_marks(&self) -> u64 {
+        self.flush_marks.load(Ordering::SeqCst)
+    }
+
+    /// Gives the manifest the mark of flushes, durably.
+    pub(super) fn mark_flush(&self) -> Result<()> {
+        self.flush_marks.fetch_add(1, Ordering::SeqCst);
+        // The lock waits for a removal of the mark that has missed this call.
+        let is_marked = self.manifest.locked().flush.is_some();
+        if is_marked { Ok(()) } else { self.change_manifest(None, Manifest::mark_flush) }
+    }
+
+    /// Removes the mark, unless it has been requested again since [`flush_marks`](Self::flush_marks) was `marks`.
+    pub(super) fn unmark_flush(&self, marks: u64) -> Result<()> {
+        self.change_manifest(None, |manifest| {
+            if self.flush_marks() == marks {
+                manifest.unmark_flush();
+            }
+        })
     }
 
     /// Classifies the I/O error of a retryable step. A temporary error allows a later retry. Any other error becomes

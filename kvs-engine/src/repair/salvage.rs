@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::loss::{KeyLoss, Loss, Then};
 use crate::error::{Error, Result};
 use crate::execution::draft::Held;
+use crate::execution::flushes::is_record;
 use crate::interface::database::{PAGES, is_internal, name_of};
 use crate::interface::kind::Kind;
 use crate::kvs::backup::is_of_group;
@@ -169,6 +170,18 @@ impl Salvage {
         }
     }
 
+    /// The sequence of a key's newest intact record.
+    pub(super) fn sequence_of(&self, key: &[u8]) -> Option<u64> {
+        self.keys.get(key).map(|place| place.sequence)
+    }
+
+    /// Treats the chosen keys as removed at a sequence, unless they were written later.
+    pub(super) fn drop_older(&mut self, sequence: u64, is_chosen: impl Fn(&[u8]) -> bool) {
+        for (_, place) in self.keys.iter_mut().filter(|(key, place)| place.sequence < sequence && is_chosen(key)) {
+            *place = Location { sequence, removed: true, ..*place };
+        }
+    }
+
     /// Passes every saved key to `show`, with the internal ones.
     pub(super) fn entries(
         &self,
@@ -253,7 +266,11 @@ impl Salvage {
         // if the lines' length fields add up to the size of the damaged range.
         let count = count_keys(&bytes).filter(|_| finding.sequence > 0 || are_lines(&bytes));
         let are_all_read = count.is_some_and(|count| count.max(records) <= keys.len() as u64);
-        let others = has_records && !are_all_read;
+        // The keys that a lost flush has hidden come back.
+        let is_lost_flush = |((key, was_removal), loss): (&(Vec<u8>, bool), &KeyLoss)| {
+            is_record(key) && !was_removal && loss.then != Then::NothingIsLost
+        };
+        let others = has_records && !are_all_read || found.iter().zip(&keys).any(is_lost_flush);
         Ok(Loss { finding, first_sequence, last_sequence, keys, others })
     }
 

@@ -18,7 +18,7 @@ use crate::storage::Storage;
 use crate::storage::directory::{existing, sorted_names};
 
 /// Added to the sequence of an entry, so that its changes are newer than all records of the store.
-const SEQUENCE_OFFSET: u64 = 1 << 63;
+pub(super) const SEQUENCE_OFFSET: u64 = 1 << 63;
 
 /// The intact records of a store, while later changes are added.
 pub struct Tail<'a> {

@@ -10,6 +10,8 @@
 //! * the lock of a collection's key covers its pages. Pages are never pending, because every change of a page also
 //!   changes the head.
 
+mod flush;
+
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -20,14 +22,16 @@ use ::sled::IVec;
 use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
-use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, FIELD_TIMES_MARKER, GROUPS_MARKER, Marker};
+use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, FIELD_TIMES_MARKER, FlushMarker, GROUPS_MARKER, Marker};
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
 use crate::collection::Trim;
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
+use crate::execution::cause::Cause;
 use crate::execution::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
 use crate::execution::feed::Feed;
+use crate::execution::flushes::CurrentFlushes;
 use crate::execution::listings::ExistsUntil;
 use crate::execution::program::{Program, run_within_limits};
 use crate::interface::completion::Completion;
@@ -68,6 +72,8 @@ pub(super) struct Database {
     collections_marker: Marker,
     groups_marker: Marker,
     field_times_marker: Marker,
+    flush_marker: Arc<FlushMarker>,
+    pub(super) flushes: CurrentFlushes,
     pub(super) feed: Arc<Feed>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
@@ -96,6 +102,8 @@ impl Database {
             collections_marker: Marker::new(COLLECTIONS_MARKER),
             groups_marker: Marker::new(GROUPS_MARKER),
             field_times_marker: Marker::new(FIELD_TIMES_MARKER),
+            flush_marker: Arc::new(FlushMarker::new(dir)),
+            flushes: CurrentFlushes::default(),
             feed: Arc::default(),
             pending: PendingKeys::new(),
             queue: Arc::new(Queue::new()),
@@ -194,15 +202,15 @@ impl Database {
         {
             return self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion);
         }
-        let shards = self.pending.lock_some(&operation.keys());
-        self.run_round(shards, |draft| draft.apply(operation), completion)
+        let mut shards = self.pending.lock_some(&operation.keys());
+        self.run_round(&mut shards, Cause::Request, |draft| draft.apply(operation), completion)
     }
 
     /// Like [`apply`](Self::apply), for a program.
     pub(super) fn run(&self, program: &dyn Program, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
         self.queue.check()?;
-        let shards = program.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
-        self.run_round(shards, |draft| run_within_limits(program, draft), completion)
+        let mut shards = program.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
+        self.run_round(&mut shards, Cause::Request, |draft| run_within_limits(program, draft), completion)
     }
 
     /// Reads a key's value, and whether the key has a change that is not durable. Returns `None` if the key may have a
@@ -212,7 +220,7 @@ impl Database {
     /// and marks the key as pending. So if this read saw a change, either the key is marked as pending or the change is
     /// durable.
     pub(super) fn read_plain(&self, key: &[u8]) -> Result<Option<(Option<IVec>, bool)>> {
-        if !self.is_plain() || self.feed.flushes.is_running() {
+        if !self.is_plain() || self.flushes.is_running() {
             return Ok(None);
         }
         let value = self.guarded(|| self.db.get(key))?;
@@ -222,11 +230,12 @@ impl Database {
         Ok(self.is_plain().then_some((value, is_pending)))
     }
 
-    /// Calls `act` with a draft of the keys in `shards`, and writes the draft's changes atomically. The return value is
+    /// Calls `act` with a draft of the keys in `shards`, and writes the draft's changes atomically. Their events get `cause`. The return value is
     /// the same as for [`apply`](Self::apply).
     fn run_round(
         &self,
-        mut shards: Locked<'_>,
+        shards: &mut Locked<'_>,
+        cause: Cause,
         act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
         completion: &mut Option<Completion>,
     ) -> Result<Option<Outcome>> {
@@ -242,11 +251,19 @@ impl Database {
         let list = |database| self.list_keys(database).inspect(|_| has_listed = true);
         let mut source = Listed::new(KnownSource { read, may_have_collections: self.has_types() }, list);
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
-        draft.serve_clients(&self.feed.stamps, &self.feed.flushes);
+        draft.serve_clients(&self.feed.stamps, None);
         let result = act(&mut draft);
         let upkeep_keys = draft.upkeep_keys();
-        let Effects { changes: writes, is_changed, expired, messages, .. } = draft.finish()?;
+        let Effects { changes: writes, is_changed, expired, messages, flush, .. } = draft.finish()?;
         drop(source);
+        if let Some(flush) = flush {
+            self.carry_out(&flush, shards)?;
+            let events = self.feed.events_of(&[], &[], &messages);
+            let completion = completion.take().expect("the result is queued once");
+            let (completion, result) = announce(&self.feed, events, completion, result);
+            self.queue.push(self.release_marker_before(completion), result, &Queued::Flush);
+            return Ok(None);
+        }
         for (key, _) in writes.iter().filter(|(key, _)| is_changed && upkeep_keys.binary_search(key).is_err()) {
             self.feed.writes.count_key(key);
         }
@@ -266,7 +283,8 @@ impl Database {
         if !expired.is_empty() {
             observe(&*self.options.observer, |observer| observer.expired(expired.len() as u64));
         }
-        let events = self.feed.events_of(&writes, &expired, &messages);
+        let mut events = self.feed.events_of(&writes, &expired, &messages);
+        events.iter_mut().for_each(|event| event.attribute_to(cause));
         let completion = completion.take().expect("the result is queued once");
         let (completion, result) = announce(&self.feed, events, completion, result);
         let generation = self.queue.push(completion, result, &queued);

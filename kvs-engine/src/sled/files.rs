@@ -11,6 +11,7 @@
 //! <dir>/needs-a-newer-version.log   empty; exists since the first key outside database 0
 //! <dir>/collections-need-a-newer-version.log   empty; exists since the first collection
 //! <dir>/groups-need-a-newer-version.log        empty; exists since the first consumer group
+//! <dir>/a-flush-needs-a-newer-version.log      empty; exists during a flush
 //! ```
 //!
 //! Invariants: three calls make all earlier writes durable: first [`Barrier::prepare`], then sled's flush, then
@@ -42,6 +43,8 @@ pub(super) const COLLECTIONS_MARKER: &str = "collections-need-a-newer-version.lo
 pub(super) const GROUPS_MARKER: &str = "groups-need-a-newer-version.log";
 /// The file that keeps programs without the expiry of fields from opening the store.
 pub(super) const FIELD_TIMES_MARKER: &str = "expiring-fields-need-a-newer-version.log";
+/// The file that keeps programs that would not finish a flush from opening the store.
+const FLUSH_MARKER: &str = "a-flush-needs-a-newer-version.log";
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
@@ -56,7 +59,7 @@ pub(super) trait Barrier: Send + 'static {
 pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
     let is_marker = |name: &String| {
-        [DATABASES_MARKER, COLLECTIONS_MARKER, GROUPS_MARKER, FIELD_TIMES_MARKER].contains(&name.as_str())
+        [DATABASES_MARKER, COLLECTIONS_MARKER, GROUPS_MARKER, FIELD_TIMES_MARKER, FLUSH_MARKER].contains(&name.as_str())
     };
     let Some(name) = sorted_names(storage)?.into_iter().filter(|name| !is_marker(name)).find(is_of_kvs) else {
         return Ok(());
@@ -93,6 +96,45 @@ impl Marker {
         created.map_err(|error| {
             Error::transient(&error).unwrap_or_else(|| Error::io(format!("creating {}", path.display()), error))
         })
+    }
+}
+
+/// The [marker](Marker) of the flushes whose end is not durable yet.
+pub(super) struct FlushMarker {
+    dir: PathBuf,
+    marker: Marker,
+    /// The number of these flushes. Taken before the lock of the marker.
+    flushes: Mutex<usize>,
+}
+
+impl FlushMarker {
+    pub(super) fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), marker: Marker::new(FLUSH_MARKER), flushes: Mutex::new(0) }
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.dir.join(FLUSH_MARKER).exists()
+    }
+
+    /// Creates the file for one more flush.
+    pub(super) fn acquire(&self) -> Result<()> {
+        let mut flushes = self.flushes.locked();
+        self.marker.create(&self.dir)?;
+        *flushes += 1;
+        Ok(())
+    }
+
+    /// Deletes the file after the last flush.
+    pub(super) fn release(&self) {
+        let mut flushes = self.flushes.locked();
+        *flushes -= 1;
+        if *flushes > 0 {
+            return;
+        }
+        *self.marker.is_created.locked() = false;
+        if let Err(error) = fs::remove_file(self.dir.join(FLUSH_MARKER)) {
+            tracing::warn!(%error, "cannot record the end of a flush, so older programs can't open the store");
+        }
     }
 }
 

@@ -103,11 +103,12 @@ impl Replay {
         self.store.flush().and(self.store.close())
     }
 
-    /// Counts the keys, and closes the store durably. `now` is the current time.
+    /// Removes the keys that a flush hides, counts the others, and closes the store durably. `now` is the current time.
     ///
     /// # Errors
     /// The errors of the store.
     pub fn finish(self, now: u64) -> Result<Replayed> {
+        self.store.finish_flushes()?;
         self.store.flush()?;
         let [ended, ended_by_now] = self.store.count_expired([self.position.at, now])?;
         let keys = (self.store.count(None)? - ended).saturating_sub(self.store.group_keys());

@@ -11,6 +11,8 @@ use kvs_protocol::release::OLDEST_RELEASE;
 pub(crate) const LEVEL: u32 = 15;
 /// The lowest level of a member that this one works with: that of [`OLDEST_RELEASE`].
 pub(crate) const OLDEST_LEVEL: u32 = 14;
+/// The level of 0.10.0, whose members ignore the records of flushes.
+pub(crate) const LEVEL_OF_0_10: u32 = 14;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 
 use kvs_engine::database::is_internal;
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Cause, Event};
 use kvs_engine::{Content, ContentChange, Operation};
 
 use crate::base::keys::POSITION_KEY;
@@ -54,8 +54,8 @@ pub(crate) fn batch_of(
     let (mut operations, mut expired, mut messages) = (Vec::from_iter(position), Vec::new(), Vec::new());
     for event in events {
         match event {
-            Event::Change { key, held, has_expired } => {
-                expired.extend(has_expired.then_some(operations.len()));
+            Event::Change { key, held, cause } => {
+                expired.extend((cause == Cause::Expiry).then_some(operations.len()));
                 operations.push(Element::of(key, held));
             }
             Event::Message { channel, payload } => messages.push(Message { after: operations.len(), channel, payload }),

@@ -4,6 +4,7 @@
 //! * an entry is appended only in the term in which its round began. Raft commits a prefix of the entries of a term, so
 //!   no round takes effect without the rounds whose effects it has read;
 //! * the next round begins only when openraft has appended or refused the entry. It never reads a refused effect;
+//! * no round begins until the entry of a flush is applied, because only the store can tell which keys it hides;
 //! * the counts of subscribers don't change between the start of a round and the append of its entry.
 
 use std::mem::take;
@@ -69,6 +70,9 @@ impl Proposer {
         if self.sealed_in == Some(term) && ownership.sealed_for().is_none() {
             return Err(batch);
         }
+        if self.node.frontend.store.has_unapplied_flush() {
+            return Err(batch);
+        }
         let counts_subscribers = |work: &Work| matches!(work, Work::Program(program) if program.counts_subscribers());
         if self.reports.are_missing(&self.node, term) && batch.requests().any(counts_subscribers) {
             return Err(batch);
@@ -91,7 +95,6 @@ impl Proposer {
                     return self.append(term, batch, round).await;
                 }
                 round.stamps.commit();
-                round.flushes.commit();
                 batch.release_reads();
                 self.node.frontend.confirm_term(term, |confirmed| match confirmed {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
@@ -142,7 +145,7 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, stamps, flushes, proposal, seals, .. }) =
+        let (node, Round { results, changes, cache_update, stamps, flush, flush_note, proposal, seals, .. }) =
             (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
@@ -160,6 +163,7 @@ impl Proposer {
         let (refuse, mut refused) = tokio::sync::oneshot::channel();
         let callback = Callback(Box::new(move |result: ClientWriteResult<Types>| {
             applied.store(result.is_ok(), Ordering::Release);
+            drop(flush);
             match (result, sent.take()) {
                 // The entry was not appended, because the term is over or the lease has lapsed.
                 (Err(ClientWriteError::ForwardToLeader(_)), batch) => {
@@ -178,6 +182,9 @@ impl Proposer {
             }
         }));
         let decided = async {
+            if let Some(note) = flush_note {
+                node.raft.write(note).with_leader(term).await?;
+            }
             node.raft.write(proposal).with_leader(term).responder(callback).await?;
             // This request queues behind the proposal.
             node.raft.with_raft_state(|_| ()).await
@@ -193,7 +200,6 @@ impl Proposer {
         self.sealed_in = seals.then_some(term);
         cache_update.commit();
         stamps.commit();
-        flushes.commit();
         Ok(())
     }
 }

@@ -4,11 +4,11 @@
 //! Invariant: a round changes neither the store nor the overlay, so the leader can discard it, and run its requests
 //! again.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
-use kvs_engine::flushes::DraftFlushes;
 use kvs_engine::stamps::DraftStamps;
 use kvs_engine::{
     Admission, CacheUpdate, Content, Error, Measure, Operation, Outcome, Ran, Result, Work, Writing, deadline,
@@ -20,13 +20,14 @@ use crate::base::keys::POSITION_KEY;
 use crate::base::platform;
 use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
-use crate::execution::seal;
+use crate::execution::{flush, seal};
 use crate::node::Node;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
 use crate::requests::work::View;
 use crate::storage::element::Element;
 use crate::storage::proposal::Proposal;
 use crate::storage::receipts::Issued;
+use crate::storage::store::UnappliedFlush;
 
 /// The limit of the log, less a margin. Only over 70 MiB of short strings of control characters reach it.
 const MAX_ENTRY_BYTES: usize = kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES - 1024;
@@ -41,7 +42,10 @@ pub(crate) struct Round {
     pub(crate) changes: Changes,
     pub(crate) cache_update: CacheUpdate,
     pub(crate) stamps: DraftStamps,
-    pub(crate) flushes: DraftFlushes,
+    /// Set if the round begins a flush.
+    pub(crate) flush: Option<UnappliedFlush>,
+    /// The entry that marks that flush, before its own.
+    pub(crate) flush_note: Option<Proposal>,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
     /// Whether the entry seals the group.
@@ -64,7 +68,11 @@ impl Round {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
+        let flush = Cell::new(None);
         let admit = |request: &Admission<'_>| {
+            if request.is_flush {
+                flush.set(Some(flush::admit(node)?));
+            }
             if space.is_err() && !request.share.fits(|| store.used_quarters()) { space.clone() } else { Ok(()) }
         };
         let view = View {
@@ -119,14 +127,27 @@ impl Round {
             entry.operations.push(Element::retired(key, head));
         }
         let seals = seal::grant(node, &mut entry.messages);
+        let flush = flush.take();
+        let flush_note = flush.as_ref().and_then(|_| flush::split_off_note(&mut entry)).map(Proposal::new);
         let proposal = Proposal::new(entry).with_contents(changes.downgrade());
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
             results.fill(Some(Err(Error::TooLarge { what: Measure::LogEntry, bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        let kvs_engine::Round { cache_update, stamps, flushes, .. } = round;
-        Ok(Self { results, have_effects, changes, cache_update, stamps, flushes, proposal, seals, took: elapsed() })
+        let kvs_engine::Round { cache_update, stamps, .. } = round;
+        Ok(Self {
+            results,
+            have_effects,
+            changes,
+            cache_update,
+            stamps,
+            flush,
+            flush_note,
+            proposal,
+            seals,
+            took: elapsed(),
+        })
     }
 
     /// Whether the entry of the round would have no change and no message.

@@ -30,6 +30,7 @@ use super::{Request, Response, pacer};
 use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::{Timing, allowance};
 use crate::storage::snapshot::Snapshot;
+use crate::storage::store::CurrentStore;
 use crate::storage::types::{LogId, Types, Vote, proposed_bytes};
 
 /// Maximum number of append requests in flight to one member.
@@ -44,12 +45,15 @@ pub(crate) struct Peer {
 
 impl Peer {
     async fn connection(&self) -> Result<Lease, Unreachable<Types>> {
-        self.peers.network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))
+        let Peers { network, store, .. } = &self.peers;
+        let connection = network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))?;
+        store.check_flush_level(connection.level).map_err(Unreachable::from_string)?;
+        Ok(connection)
     }
 
     /// Records a success. Adds the end of the member's log to a conflict, so that openraft need not search for it.
     fn record(&self, mut result: AppendResult<Types>) -> AppendResult<Types> {
-        let Peers { network, own } = &self.peers;
+        let Peers { network, own, .. } = &self.peers;
         match (&mut result, own.metrics.get().map(|metrics| metrics.borrow_watched())) {
             (Ok(last), Some(metrics)) => {
                 own.followers.acknowledge(self.node, *last, metrics.id, metrics.membership_config.membership());
@@ -229,6 +233,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<S> {
 pub(crate) struct Peers {
     pub(crate) network: Arc<Network>,
     pub(crate) own: Arc<LocalMember>,
+    pub(crate) store: Arc<CurrentStore>,
 }
 
 impl RaftNetworkFactory<Types> for Peers {

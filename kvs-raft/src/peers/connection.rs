@@ -14,7 +14,7 @@ use super::hello::{Hello, Lead};
 use super::local_member::LocalMember;
 use super::secure::{Link, Peer};
 use super::{Request, Response, VERSION, read_message, write_line};
-use crate::base::level::{self, LEVEL};
+use crate::base::level::{self, FIRST_LEVEL, LEVEL};
 use crate::base::platform::{self, Endpoint};
 use crate::base::tasks::{Instant, timeout};
 
@@ -28,6 +28,8 @@ pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
 pub(crate) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
+    /// The level of the other member.
+    pub(super) level: u32,
     line: Vec<u8>,
     /// The number of requests without a response.
     unanswered: usize,
@@ -49,9 +51,18 @@ impl Connection {
             let (reader, writer) =
                 halves(own.security.connect(platform::connect(endpoint).await?, Peer::Member).await?);
             let (line, waiting_since) = (Vec::new(), Instant::now());
-            let mut connection =
-                Self { reader, writer, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
+            let mut connection = Self {
+                reader,
+                writer,
+                level: FIRST_LEVEL,
+                line,
+                unanswered: 0,
+                abandoned: 0,
+                waiting_since,
+                is_broken: false,
+            };
             let hello = connection.request_hello(own).await?;
+            connection.level = hello.level();
             Ok((connection, hello))
         };
         timeout(own.timing.patience(), opening).await?

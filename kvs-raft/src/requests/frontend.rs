@@ -85,7 +85,6 @@ impl Frontend {
     /// * one of its keys or fields has expired by the end. Only a round can remove it, and its pages may be gone already;
     /// * it has an effect, such as a message, or the cache lacks the journal of its collection;
     /// * a write or a newer leader may have changed some of its keys, and not yet the others;
-    /// * a flush is running;
     /// * it has met damage, a reserved key or a key of another shard, or the slots of this shard may have changed.
     fn read(&self, work: &Work) -> Option<Result<Outcome>> {
         if let Work::Operation(Operation::Get { key }) = work {
@@ -142,7 +141,7 @@ impl Frontend {
 
     /// The conditions before a read; `None` unless this member may read directly, and the read's keys are idle.
     fn conditions(&self, counters: Counters) -> Option<Conditions> {
-        let term = self.serving_term().filter(|_| !counters.is_all() && !self.is_flushing())?;
+        let term = self.serving_term().filter(|_| !counters.is_all())?;
         let fence = self.store.fence();
         let write_count = self.queue.busy.write_count_if_idle(&counters)?;
         Some(Conditions { term, fence, counters, write_count })
@@ -153,7 +152,6 @@ impl Frontend {
         self.queue.busy.write_count_if_idle(counters) == Some(*write_count)
             && self.store.local.term() == *term
             && fence.is_same(&self.store.fence())
-            && !self.is_flushing()
             && first_expiry > self.store.options.clock.now()
     }
 
@@ -200,18 +198,11 @@ impl Frontend {
         let may_show = |key: &&&[u8]| {
             !key.starts_with(RESERVED_PREFIX) && fence.check(key).is_ok() && self.queue.busy.is_idle(key)
         };
-        if term.is_some() && term == self.serving_term() && !self.is_flushing() {
-            // The slot may leave during the read, or a flush may begin, and some keys may be gone already.
+        if term.is_some() && term == self.serving_term() {
+            // The slot may leave during the read, and some keys may be gone already.
             let keys = &keys[..keys.iter().take_while(may_show).count()];
-            store.show_applied(keys, &mut |value| {
-                fence.is_same(&self.store.fence()) && !self.is_flushing() && show(value)
-            });
+            store.show_applied(keys, &mut |value| fence.is_same(&self.store.fence()) && show(value));
         }
-    }
-
-    /// Whether the store may have keys that only a round finds missing.
-    fn is_flushing(&self) -> bool {
-        self.store.feed.flushes.is_running()
     }
 
     /// The term in which this member may read directly.

@@ -127,14 +127,9 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
         let source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
         let mut source = Counting { source, count };
         let round = panics::catch(|| {
-            let of_sets = match feed.flushes.is_running() {
-                true => None,
-                false => Round::of_sets(&mut source, &feed.stamps, now, works.clone(), admit),
-            };
-            of_sets.unwrap_or_else(|| {
+            Round::of_sets(&mut source, &feed.stamps, now, works.clone(), admit).unwrap_or_else(|| {
                 let mut draft = Draft::new(&mut source, limits, now);
-                store.share_cache(&mut draft, writing);
-                draft.serve_clients(&feed.stamps, &feed.flushes);
+                store.serve_clients(&mut draft, writing, &feed.stamps);
                 let watchers = Watchers { are_of_group: true, keys: &|| feed.watches.keys() };
                 Round::run(draft, watchers, works, admit, is_late)
             })

@@ -114,6 +114,11 @@ fn check_idle(record: &Record, plan: &Move) -> Result<()> {
     }
 }
 
+/// Refuses a move during a flush. Call it while the rounds are paused.
+fn check_flushes(leader: &Leader) -> Result<()> {
+    if leader.node.frontend.store.is_flushing() { rejected("it is removing flushed keys") } else { Ok(()) }
+}
+
 /// Refuses the first move of a store until its server has returned the held jobs, and has removed their index. The move
 /// would separate the holds from that index.
 async fn check_holds(leader: &Leader) -> Result<()> {
@@ -135,6 +140,7 @@ async fn begin(leader: &Leader, plan: Move) -> Result<()> {
     let (pause, term) = (leader.pause().await, leader.term);
     let begin = |record: &mut Record| {
         check_idle(record, &plan)?;
+        check_flushes(leader)?;
         if !plan.slots.without(&record.slots).is_empty() {
             return rejected("it does not own the slots");
         }
@@ -149,11 +155,12 @@ async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
         Some(Step::Importing { id: current, .. }) if current == id => Ok(()),
         _ => {
             check_idle(record, &plan)?;
+            check_flushes(leader)?;
             record.step = Some(Step::Importing { id, plan, batches: 0, is_complete: false });
             Ok(())
         }
     };
-    leader.change(None, import).await.map(|()| leader.log_time())
+    leader.change(Some(leader.pause().await), import).await.map(|()| leader.log_time())
 }
 
 async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {

@@ -6,7 +6,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use kvs_engine::collection::{List, Retire, Sweep, rename};
-use kvs_engine::{Draft, Error, Held, Outcome, Program, Result};
+use kvs_engine::flushes::Flush;
+use kvs_engine::{Draft, Error, FlushStep, Held, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -52,10 +53,15 @@ pub(crate) enum Script {
     Rename(String, String),
     /// Does this step of the archive's model, if it is the next one.
     Step(u64),
+    /// Begins the flush with this id, of the keys with a prefix. Returns 0 during another flush.
+    Flush(u64, String),
 }
 
 impl Script {
     pub(crate) fn read(text: &RawValue) -> std::result::Result<Box<dyn Program>, String> {
+        if let Some(step) = FlushStep::from_json(text) {
+            return Ok(Box::new(step));
+        }
         Ok(Box::new(serde_json::from_str::<Self>(text.get()).map_err(|error| error.to_string())?))
     }
 }
@@ -101,6 +107,13 @@ fn dequeue(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
     list.remove_range(first).map(|()| number)
 }
 
+fn flush(draft: &mut Draft<'_>, id: u64, prefix: &str) -> Result<i64> {
+    if draft.is_flushing(Some(0)) {
+        return Ok(0);
+    }
+    draft.begin_flush(Flush { id, database: Some(0), prefix: prefix.into() }).map(|_| 1)
+}
+
 fn publish(draft: &mut Draft<'_>, number: i64) {
     draft.publish(b"channel".into(), number.to_string().into());
 }
@@ -116,7 +129,7 @@ impl Program for Script {
             Self::Enqueue(key, _) | Self::Dequeue(key) | Self::Retire(key) => vec![key.as_str()],
             Self::Rename(from, to) => vec![from.as_str(), to.as_str()],
             Self::Publish(_) => Vec::new(),
-            Self::Slow(_) | Self::Panic | Self::Step(_) => return None,
+            Self::Slow(_) | Self::Panic | Self::Step(_) | Self::Flush(..) => return None,
         };
         Some(keys.into_iter().map(|key| key.as_bytes().into()).collect())
     }
@@ -156,6 +169,7 @@ impl Program for Script {
             Self::Dequeue(key) => dequeue(draft, key),
             Self::Rename(from, to) => rename(draft, from.as_bytes(), to.as_bytes()).map(|()| 0),
             Self::Step(number) => super::archive::model::step(draft, *number).map(|()| 0),
+            Self::Flush(id, prefix) => flush(draft, *id, prefix),
         };
         result.map(Outcome::Number)
     }

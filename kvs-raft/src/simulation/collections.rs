@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use futures::future::{join, join_all};
 use kvs_engine::collection::List;
 use kvs_engine::database::{PAGES, TRASH};
-use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
+use kvs_engine::feed::{Cause, Event, Feed, Listener, Subscriptions};
 use kvs_engine::head::has_journal;
 use kvs_engine::{Action, Backend as _, Draft, Error, Expected, Expiry, ExpiryCondition, Limits, Operation, Outcome};
 
@@ -28,7 +28,7 @@ impl Listener for Recorder {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         self.0.locked().extend(events.iter().map(|event| match event {
             Event::Message { payload, .. } => format!("message {}", text(payload)),
-            Event::Change { key, has_expired: true, .. } => format!("expired {}", text(key)),
+            Event::Change { key, cause: Cause::Expiry, .. } => format!("expired {}", text(key)),
             Event::Change { key, held: None, .. } => format!("removed {}", text(key)),
             Event::Change { key, held: Some(held), .. } => format!("{} {}", held.kind.name(), text(key)),
         }));

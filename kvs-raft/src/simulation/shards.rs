@@ -16,6 +16,8 @@ use openraft::Instant as _;
 
 use super::bank::Script;
 use super::chance::{random_below, wait_up_to};
+use super::flushes::{flush, sweep};
+use super::rounds::number;
 use super::scenarios::ms;
 use super::seeds::{Seed, Seeds};
 use crate::base::platform::{self, Conditions, simulate};
@@ -271,5 +273,31 @@ fn a_rename_can_not_take_a_collection_out_of_a_copy() {
         }
         let renamed = store.shards[0].run(0, Script::Rename("a".to_owned(), "b".to_owned())).await;
         assert!(refusal(renamed).starts_with("CROSSSLOT"));
+    });
+}
+
+#[test]
+fn a_flush_and_a_move_never_overlap() {
+    simulate(0, async {
+        let (store, mut last) = (Store::start().await, None);
+        let source = &store.shards[0];
+        assert_eq!(store.execute(|| set("a", "flushed")).await, Some(Ok(Outcome::Done)));
+        assert_eq!(source.run(0, flush(1)).await, number(1));
+
+        store.want(2);
+        sleep(ms(10_000)).await;
+        assert_eq!(store.record(0).and_then(|record| record.step), None);
+        // The second call lets the members note the end.
+        for _ in 0..2 {
+            sweep(source).await;
+            source.compare_stores().await;
+        }
+
+        while move_at(&store, Moment::Begin, &mut last).is_none() {
+            sleep(Duration::from_micros(100)).await;
+        }
+        assert!(refusal(source.run(0, flush(2)).await).contains("slots are moving"));
+        store.settle(2).await;
+        assert_eq!(store.execute(|| get("a")).await, Some(Ok(Outcome::Value(None))));
     });
 }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::head::{FieldTimes, has_groups, has_journal, paged_length};
-use kvs_engine::{Action, Change, Expected, Expiry, Held, Kind, Operation, Step, text};
+use kvs_engine::{Action, Change, Expected, Expiry, Held, Kind, Operation, Step, flushes, text};
 use serde::de::value::{BorrowedStrDeserializer, MapAccessDeserializer};
 use serde::de::{DeserializeSeed, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -182,6 +182,11 @@ impl Element {
             Self::Effect(Effect::Put(put)) => Self::Effect(Effect::Put(Put { journal: Some(Journal::Retired), ..put })),
             other => other,
         }
+    }
+
+    /// Whether the element stores the record of a flush.
+    pub(crate) fn begins_flush(&self) -> bool {
+        matches!(self, Self::Effect(Effect::Put(put)) if flushes::is_record(&put.key))
     }
 
     /// Whether the element changes nothing that clients can see.

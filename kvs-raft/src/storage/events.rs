@@ -1,12 +1,12 @@
 //! Splits a log entry into the changes for the store and the events for the [`Feed`](kvs_engine::feed::Feed).
 //!
 //! Invariant: the events depend only on the entry and on the entries before it. So all members report the same changes
-//! at the same positions, whatever their version.
+//! at the same positions, whatever their version. Only the cause of a flush is unknown to members of 0.10.0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Cause, Event};
 use kvs_engine::{Change, ContentChange, Held, Kind, Presence, TimedChanges};
 
 use crate::storage::element::Element;
@@ -78,7 +78,7 @@ impl EntryEffects {
 
             // The removal of a key that does not exist reports only an expiry. An older leader does not mark it.
             let mut has_expired = self.expired.binary_search(&index).is_ok();
-            if held.is_none() && *presence != Presence::Live {
+            if held.is_none() && matches!(presence, Presence::Missing | Presence::Expired) {
                 if *presence == Presence::Expired {
                     found_expired.insert(key.clone());
                 }
@@ -87,7 +87,12 @@ impl EntryEffects {
                     continue;
                 }
             }
-            events.push(change_event((key, held), has_expired, self.now));
+            let cause = match presence {
+                _ if has_expired => Cause::Expiry,
+                Presence::Flushed if held.is_none() => Cause::Flush,
+                _ => Cause::Request,
+            };
+            events.push(change_event((key, held), cause, self.now));
         }
 
         events.extend(messages.map(message_event));
@@ -96,7 +101,7 @@ impl EntryEffects {
 }
 
 /// Turns an applied change into the event that listeners and watchers get.
-fn change_event((mut key, held): Change, has_expired: bool, now: u64) -> Event {
+fn change_event((mut key, held): Change, cause: Cause, now: u64) -> Event {
     let mut held = held.filter(|held| is_live(held, now));
     // The history of watchers keeps the event, and counts no spare capacity.
     key.shrink_to_fit();
@@ -105,7 +110,7 @@ fn change_event((mut key, held): Change, has_expired: bool, now: u64) -> Event {
         Some(head) => head.value = Vec::new(),
         None => {}
     }
-    Event::Change { key, held, has_expired }
+    Event::Change { key, held, cause }
 }
 
 /// A change whose expiry has passed removes its key.

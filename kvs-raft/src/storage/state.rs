@@ -184,6 +184,7 @@ struct Unwritten {
     /// The position before the entry, if its first operation reads it.
     read_position: Option<Position>,
     is_raw: bool,
+    begins_flush: bool,
     /// `None` unless watchers need the value of one of its paged strings.
     watched: Option<WatchedKeys>,
 }
@@ -198,13 +199,13 @@ enum Decoded {
 
 impl Decoded {
     /// Whether writing the entries may wait for the disk, because the store reads the old record of each key, and the
-    /// pages of the strings that it joins.
+    /// pages of the strings that it joins. A flush also changes the manifest.
     fn may_block(&self, store: &KvStore) -> bool {
         let has_cold_record = |keys: &mut KeyIterator<'_>| store.disk_read_for(keys).is_some();
         match self {
             Self::Effects(entries) => {
                 let changes = || entries.iter().flat_map(|entry| entry.effects.timed().changes);
-                entries.iter().any(|entry| entry.watched.is_some())
+                entries.iter().any(|entry| entry.watched.is_some() || entry.begins_flush)
                     || changes().count() > MAX_QUICK_STEPS
                     || has_cold_record(&mut changes().map(|(key, _)| key.into()))
             }
@@ -230,6 +231,12 @@ fn decode(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::
             break;
         }
 
+        // A batch does not keep the order of its changes, and that order decides which keys a flush hides.
+        let begins_flush = batch.operations.iter().any(Element::begins_flush);
+        if begins_flush && !decoded.is_empty() {
+            break;
+        }
+
         let position = before.after(entry.log_id, Some(&batch));
         let read_position = batch.operations.first().is_some_and(Element::is_read).then_some(before);
         let is_raw = batch.raw;
@@ -238,10 +245,11 @@ fn decode(store: &CurrentStore, entries: &[Entry], mut before: Position) -> io::
         effects.contents = proposal.contents();
         let watched = store.feed.watches.keys();
         let joins_strings = !is_raw && !watched.is_empty() && effects.paged_keys().any(|key| watched.contains(key));
-        decoded.push(Unwritten { position, effects, read_position, is_raw, watched: joins_strings.then_some(watched) });
+        let watched = joins_strings.then_some(watched);
+        decoded.push(Unwritten { position, effects, read_position, is_raw, begins_flush, watched });
         before = position;
         // The record of the shard and the strings are read from the store, which must not have later changes by then.
-        if is_raw || joins_strings {
+        if is_raw || joins_strings || begins_flush {
             break;
         }
     }
@@ -278,7 +286,7 @@ fn write_effects(store: &CurrentStore, entries: Vec<Unwritten>) -> kvs_engine::R
 
     let mut later_presences = &presences[..];
     let mut written = Vec::with_capacity(entries.len());
-    for Unwritten { position, effects, read_position, is_raw, watched } in entries {
+    for Unwritten { position, effects, read_position, is_raw, watched, .. } in entries {
         let presences = later_presences.split_off(..effects.timed().changes.len()).expect("each change has a presence");
         store.ownership.track(|| effects.stored_changes(presences));
         let results = Vec::from_iter(read_position.map(|read| Ok(Outcome::Value(Some(to_json(&read))))));

@@ -15,6 +15,7 @@ use kvs_engine::feed::Feed;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::base::group_id::GroupId;
+use crate::base::level::LEVEL_OF_0_10;
 use crate::base::platform::{self, random};
 use crate::ownership::fence::Fence;
 use crate::ownership::{Ownership, Wanted};
@@ -48,6 +49,11 @@ pub(crate) fn group_of(store: &KvStore) -> Result<Option<GroupId>> {
     Ok(store.get(GROUP_KEY)?.map(|id| GroupId(String::from_utf8_lossy(&id).into_owned())))
 }
 
+/// The entry of a flush that this leader has not applied yet.
+pub(crate) struct UnappliedFlush {
+    _count: Arc<()>,
+}
+
 /// The open store, with the paths and options that are needed to open a received snapshot in its place.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
@@ -65,6 +71,8 @@ pub(crate) struct CurrentStore {
     pub(crate) notes: Notes,
     pub(crate) last_change: LastChange,
     pub(crate) ownership: Arc<Ownership>,
+    /// See [`announce_flush`](Self::announce_flush).
+    unapplied_flush: Arc<()>,
 }
 
 impl CurrentStore {
@@ -108,6 +116,7 @@ impl CurrentStore {
             notes: Notes::default(),
             last_change: LastChange::default(),
             ownership,
+            unapplied_flush: Arc::default(),
         })
     }
 
@@ -123,6 +132,28 @@ impl CurrentStore {
     /// Replaces the shards that the settings ask for.
     pub(crate) fn want_shards(&self, wanted: Option<Wanted>) {
         self.ownership.want(wanted, || self.has_keys());
+    }
+
+    /// Announces that this leader is about to append a flush. Drop the result when the entry is applied or discarded.
+    pub(crate) fn announce_flush(&self) -> UnappliedFlush {
+        UnappliedFlush { _count: Arc::clone(&self.unapplied_flush) }
+    }
+
+    pub(crate) fn has_unapplied_flush(&self) -> bool {
+        Arc::strong_count(&self.unapplied_flush) > 1
+    }
+
+    /// Whether the store may have the record of a flush, now or after the entries that this leader has appended.
+    pub(crate) fn is_flushing(&self) -> bool {
+        self.has_unapplied_flush() || self.get().has_flush_mark()
+    }
+
+    /// Refuses the Raft messages of a member with this level, and those for it, while it would serve flushed keys.
+    pub(crate) fn check_flush_level(&self, level: u32) -> std::result::Result<(), &'static str> {
+        if level <= LEVEL_OF_0_10 && self.is_flushing() {
+            return Err("a member of 0.10.0 takes no part in the group until a running flush has ended");
+        }
+        Ok(())
     }
 
     /// Whether the store has a key of a client.

@@ -48,6 +48,7 @@ impl From<Result<Outcome>> for WireResult {
                 | Error::Moved { .. }
                 | Error::ClusterDown { .. }
                 | Error::SlotArriving
+                | Error::FlushLater { .. }
                 | Error::CrossSlot
                 | Error::ReadOnly { .. }),
             ) => Self::WrongValue(error.to_string()),
@@ -101,6 +102,9 @@ fn error_with_message(message: String) -> Error {
     if let Some(reason) = Refusal::ReadOnly.detail(&message) {
         return Error::ReadOnly { reason: reason.to_owned() };
     }
+    if let Some(reason) = message.strip_prefix("cannot flush now: ") {
+        return Error::FlushLater { reason: reason.to_owned().into() };
+    }
     let fixed = [Error::WrongType, Error::CrossSlot, Error::Overtaken];
     fixed.into_iter().find(|error| error.to_string() == message).unwrap_or(Error::WrongValue { reason: message.into() })
 }
@@ -125,6 +129,7 @@ mod tests {
             Err(Error::Moved { slot: 7, address: "::1:4000".into() }),
             Err(Error::ClusterDown { reason: "Hash slot not served".into() }),
             Err(Error::CrossSlot),
+            Err(Error::FlushLater { reason: "wait".into() }),
             Err(Error::ReadOnly { reason: "connect to that store".into() }),
             Err(Error::NoSpace),
             Err(Error::TooManyFiles),

@@ -1,5 +1,6 @@
 //! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses. The job passes each
 //! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread.
+//! A request that waits for a flush keeps its job, but no thread.
 //! If records are not in memory, another thread reads them, and the requests run in the connection's next job.
 //!
 //! Invariant: each request that a job has begun gets a reply. When the job ends, the remaining requests return to the
@@ -14,6 +15,7 @@ use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
 use crate::access::Session;
+use crate::handler::flush_waits::{Postponed, Sequel};
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
 use crate::responses::ResponseQueue;
@@ -31,6 +33,8 @@ pub(super) struct Job {
     waiting: WaitingRequests,
     /// The sequence number of the request that is running.
     current: Option<u64>,
+    /// When that request was first postponed.
+    postponed_at: Option<Instant>,
 }
 
 /// How a job goes on after it has begun a request.
@@ -39,12 +43,22 @@ enum Step {
     End,
     /// The request with this number must run on another thread.
     Slow(u64, Box<Request>, Option<CommandId>),
+    /// The request with this number must wait for a flush.
+    Postpone(u64, Box<Postponed>, Option<CommandId>),
 }
 
 impl Job {
     pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>, waiting: WaitingRequests) -> Self {
         let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
-        Self { handler, session, responses, is_inline: client.shared.pool.is_inline(), waiting, current: None }
+        Self {
+            handler,
+            session,
+            responses,
+            is_inline: client.shared.pool.is_inline(),
+            waiting,
+            current: None,
+            postponed_at: None,
+        }
     }
 
     /// Runs requests until the response queue has no room for more values, or for at most [`TURN_TIME`].
@@ -72,9 +86,8 @@ impl Job {
                 match self.begin_one(is_confirmed, now) {
                     Step::Next => {}
                     Step::End => return,
-                    Step::Slow(number, request, sent_as) => {
-                        return self.run_slowly(move |job| job.do_request(number, *request, sent_as));
-                    }
+                    Step::Slow(number, request, sent_as) => return self.run_slowly(number, *request, sent_as),
+                    Step::Postpone(number, postponed, sent_as) => return self.postpone(number, *postponed, sent_as),
                 }
             }
             if self.waiting.is_empty() {
@@ -119,10 +132,15 @@ impl Job {
         if self.handler.is_slow(&request) {
             return Step::Slow(number, Box::new(request), sent_as);
         }
+        if let Some(wait) = self.handler.wait_before(&request) {
+            return Step::Postpone(number, Box::new(Postponed::before(request, wait)), sent_as);
+        }
 
         // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
         let has_value = !matches!(request, Request::Verb(Verb::Set { .. }, _));
-        self.do_request(number, request, sent_as);
+        let postponed = self.handler.handle(request, sent_as, number, &self.session, &self.responses);
+        debug_assert!(postponed.is_none(), "only a slow request is postponed when it has run");
+        self.current = None;
         let is_full = has_value && !self.waiting.is_empty() && !self.responses.has_room();
         if is_full { Step::End } else { Step::Next }
     }
@@ -132,11 +150,6 @@ impl Job {
         let Self { handler, session, waiting, .. } = self;
         let of_keys = handler.disk.for_keys(waiting.iter().take(PREFETCHED_REQUESTS));
         of_keys.or_else(|| handler.disk.for_pages(waiting.iter_mut().take(PREFETCHED_REQUESTS), session))
-    }
-
-    fn do_request(&mut self, number: u64, work: Request, sent_as: Option<CommandId>) {
-        self.handler.handle(work, sent_as, number, &self.session, &self.responses);
-        self.current = None;
     }
 
     /// Ends the job after `read`, which is for its next requests. The thread that waits does not run them, because
@@ -158,10 +171,35 @@ impl Job {
     }
 
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
-    fn run_slowly(mut self, run: impl FnOnce(&mut Self) + Send + 'static) {
+    fn run_slowly(mut self, number: u64, request: Request, sent_as: Option<CommandId>) {
         self.handler.writes.commit();
-        let handler = Arc::clone(&self.handler);
-        handler.spawn_slow(move || run(&mut self));
+        self.is_inline = false;
+        Arc::clone(&self.handler).spawn_slow(move || {
+            match self.handler.handle(request, sent_as, number, &self.session, &self.responses) {
+                Some(postponed) => self.postpone(number, *postponed, sent_as),
+                None => self.finish(),
+            }
+        });
+    }
+
+    /// Goes on with a request when its flushes have ended.
+    fn postpone(mut self, number: u64, postponed: Postponed, sent_as: Option<CommandId>) {
+        self.handler.writes.commit();
+        let since = *self.postponed_at.get_or_insert_with(Instant::now);
+        self.session.runtime().clone().spawn(async move {
+            match self.handler.resume(postponed, since).await {
+                Sequel::Run(request) => self.run_slowly(number, request, sent_as),
+                Sequel::Reply(reply) => {
+                    self.responses.finish(number, reply);
+                    self.finish();
+                }
+            }
+        });
+    }
+
+    /// Ends the job after its running request has been answered or submitted.
+    fn finish(mut self) {
+        self.current = None;
     }
 }
 

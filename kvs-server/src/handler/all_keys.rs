@@ -1,5 +1,5 @@
 //! `AllKeys` runs the requests that may visit every key of a database: it scans, counts and removes keys. Its methods
-//! block until their data is durable.
+//! block until their data is durable, but never wait for a sweep. They note such a wait in a [`WaitSlot`].
 //!
 //! Invariants:
 //! * a result shows the keys wholly before or wholly after each flush;
@@ -7,19 +7,18 @@
 
 use std::sync::Arc;
 
-use kvs_commands::{Channels, KeyPage, Rights, Shards, wire_error};
+use kvs_commands::{Batch, KeyPage, Request, Rights, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split};
+use kvs_engine::flushes::{Flush, Flushes};
 use kvs_engine::limits::{DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Backend, Clock, Cursor, Error, Kind, Listing, Scan};
-use kvs_protocol::archive::Flush;
 use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 
-use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
-use super::flushes::Flushes;
-use super::group_log::GroupLog;
+use super::flush_waits::{FlushWait, Purpose, WaitSlot};
+use super::own_batch::run_batch;
 use super::server_info::ServerInfo;
 use crate::audit;
 use crate::limits::NUMBERED_PAGE_BYTES;
@@ -30,13 +29,9 @@ type Result<T> = std::result::Result<T, WireError>;
 /// Access to all keys of a store.
 pub(super) struct AllKeys {
     store: Arc<dyn Backend>,
-    pub(super) flushes: Arc<Flushes>,
-    shards: Option<Arc<Shards>>,
     cursors: Cursors,
-    /// One for each database.
-    clear_locks: [ClearLock; DATABASES as usize],
     allows_flush: bool,
-    log: Option<GroupLog>,
+    is_member: bool,
     events: Arc<RecentEvents>,
 }
 
@@ -45,21 +40,12 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 }
 
 impl AllKeys {
-    pub(super) fn new(
-        store: Arc<dyn Backend>,
-        channels: Arc<Channels>,
-        server: &ServerInfo,
-        log: Option<GroupLog>,
-    ) -> Self {
-        let (shards, allows_flush) = (server.shards.clone(), server.allows_flush);
+    pub(super) fn new(store: Arc<dyn Backend>, server: &ServerInfo) -> Self {
         Self {
-            flushes: Flushes::new(Arc::clone(&store), channels),
             store,
-            shards,
             cursors: Cursors::default(),
-            clear_locks: Default::default(),
-            allows_flush,
-            log,
+            allows_flush: server.allows_flush,
+            is_member: server.read_log.is_some(),
             events: Arc::clone(&server.events),
         }
     }
@@ -127,8 +113,7 @@ impl AllKeys {
     }
 
     fn scan(&self, database: u8, scan: &Scan, rights: &Rights) -> Result<(kvs_engine::Page, Vec<Kind>)> {
-        let read =
-            |scan| self.flushes.between(Some(database), || for_client(self.store.scan_kinds(Some(database), scan)));
+        let read = |scan| self.read_page(database, scan);
         if !rights.limit_keys() {
             return read(scan);
         }
@@ -143,20 +128,58 @@ impl AllKeys {
         Ok((kvs_engine::Page { entries, next: page.next }, kinds))
     }
 
+    /// Reads a page during which no flush of its database has begun.
+    fn read_page(&self, database: u8, scan: &Scan) -> Result<(kvs_engine::Page, Vec<Kind>)> {
+        loop {
+            let before = self.store.flushes();
+            let page = for_client(self.store.scan_kinds(Some(database), scan))?;
+            if !self.has_changed_since(&before, Some(database)) {
+                return Ok(page);
+            }
+        }
+    }
+
+    fn has_changed_since(&self, before: &Flushes, database: Option<u8>) -> bool {
+        self.store.flushes().changes_in(database) != before.changes_in(database)
+    }
+
     /// See [`Backend::list_at_once`](kvs_engine::Backend::list_at_once).
     pub(super) fn list_at_once(&self, listing: Listing<'_>, rights: &Rights) -> Result<Option<Vec<Vec<u8>>>> {
         let is_wanted = |key: &[u8]| rights.permit_key(key) && (listing.is_wanted)(key);
-        let listing = Listing { is_wanted: &is_wanted, ..listing };
-        self.flushes.between(Some(listing.database), || for_client(self.store.list_at_once(listing)))
+        for_client(self.store.list_at_once(Listing { is_wanted: &is_wanted, ..listing }))
     }
 
-    pub(super) fn count(&self, database: u8) -> Result<u64> {
-        self.flushes.between(Some(database), || for_client(self.store.count(Some(database))))
+    pub(super) fn count(&self, database: u8, wait: &WaitSlot) -> Result<u64> {
+        self.between_flushes(Some(database), wait, || for_client(self.store.count(Some(database))))
     }
 
     /// The statistics of the databases, including every write that was acknowledged before the call.
-    pub(super) fn current_stats(&self) -> Result<Vec<DatabaseStats>> {
-        self.flushes.between(None, || self.stored_stats())
+    pub(super) fn current_stats(&self, wait: &WaitSlot) -> Result<Vec<DatabaseStats>> {
+        self.between_flushes(None, wait, || self.stored_stats())
+    }
+
+    /// The result of a `count` during which no flush of its database has run.
+    fn between_flushes<T>(&self, database: Option<u8>, wait: &WaitSlot, count: impl Fn() -> Result<T>) -> Result<T> {
+        loop {
+            let before = self.store.flushes();
+            if before.is_running_in(database) {
+                wait.set(Some(FlushWait::new(&before, database, Purpose::Count)));
+                return Err(flush_is_running());
+            }
+            let result = count()?;
+            if !self.has_changed_since(&before, database) {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// The wait that saves a transaction from reading hidden keys.
+    #[inline]
+    pub(super) fn wait_before(&self, request: &Request) -> Option<FlushWait> {
+        request.listed_databases().find_map(|database| {
+            let flushes = self.store.flushes();
+            flushes.is_running_in(Some(database)).then(|| FlushWait::new(&flushes, Some(database), Purpose::Listing))
+        })
     }
 
     /// Like [`current_stats`](Self::current_stats), with the keys that a flush hides.
@@ -189,55 +212,46 @@ impl AllKeys {
         }
     }
 
-    /// See [`Flushes::remove`].
-    pub(super) fn remove(&self, database: Option<u8>, prefix: &[u8], peer: &Peer) -> Result<()> {
-        let _alone = self.begin_flush(database, !prefix.is_empty(), peer)?;
-        self.flushes.remove(database, prefix)
-    }
-
-    /// Takes the locks of the databases, and logs the flush before it can be interrupted. The caller releases the locks
-    /// before the response is sent, so that the client may then send the next `clear`.
-    fn begin_flush(&self, database: Option<u8>, has_prefix: bool, peer: &Peer) -> Result<impl Sized> {
+    /// Durably removes the keys with a prefix, from one database or from all. Clients see all of them go at one moment.
+    pub(super) fn remove(&self, database: Option<u8>, prefix: &[u8], peer: &Peer, wait: &WaitSlot) -> Result<()> {
         if !self.allows_flush {
             let message = "this store forbids flushes with allowFlush: false; remove single keys";
             return Err(WireError::new(ErrorCode::Forbidden, message));
         }
-        if self.shards.as_ref().is_some_and(|shards| shards.is_moving()) {
-            return Err(WireError::new(
-                ErrorCode::Busy,
-                "slots are moving between shards; flush when they have arrived",
-            ));
-        }
-        let busy = || WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later");
-        let locks = match database {
-            Some(database) => std::slice::from_ref(&self.clear_locks[usize::from(database)]),
-            None => &self.clear_locks,
-        };
-        let guards: Vec<_> = locks.iter().map(ClearLock::acquire).collect::<Option<_>>().ok_or_else(busy)?;
 
-        let keys = match (database, has_prefix) {
+        let flush = Flush { id: kvs_engine::random_id(), database, prefix: prefix.to_vec() };
+        let has_begun = !self.store.flushes().is_running_in(database) && self.begin_flush(&flush, peer)?;
+        // A member catches up before it counts, and then has the running flush. Without it, there is nothing to wait for.
+        if self.is_member {
+            let _ = self.store.count(Some(0));
+        }
+
+        let purpose = if has_begun { Purpose::OwnFlush } else { Purpose::NextFlush };
+        wait.set(Some(FlushWait::new(&self.store.flushes(), database, purpose)));
+        if has_begun { Ok(()) } else { Err(flush_is_running()) }
+    }
+
+    /// Returns `false` if another flush is in the way. Logs the flush before it can be interrupted.
+    fn begin_flush(&self, flush: &Flush, peer: &Peer) -> Result<bool> {
+        let keys = match (flush.database, flush.prefix.is_empty()) {
             (None, _) => "all keys of all databases",
-            (Some(_), false) => "all keys of a database",
-            (Some(_), true) => "the keys with a prefix",
+            (Some(_), true) => "all keys of a database",
+            (Some(_), false) => "the keys with a prefix",
         };
-        audit::act(peer, "flush", database, &format!("flushes {keys}"));
-        if !has_prefix {
-            self.record_flush(database)?;
-        }
-        Ok(guards)
-    }
+        audit::act(peer, "flush", flush.database, &format!("flushes {keys}"));
 
-    /// Marks a flush in the log of the group. If that is not possible, only this server has the flush among its events.
-    fn record_flush(&self, database: Option<u8>) -> Result<()> {
-        if let Some(log) = &self.log {
-            let flushed = self.stored_stats()?.into_iter().filter(|it| database.is_none_or(|one| one == it.database));
-            let keys = flushed.map(|stats| stats.keys).sum();
-            // A second flush must not hide the first one from `before-flush`.
-            if keys == 0 || for_client(log.mark_flush(Flush { database, keys }))? {
-                return Ok(());
-            }
+        let has_begun = Batch::has_flushed(for_client(run_batch(&*self.store, Batch::of_flush(flush)))?)?;
+        // A flush is durable with each setting of `sync`.
+        for_client(self.store.flush())?;
+        // In a group, the log tells all members.
+        if has_begun && flush.prefix.is_empty() && !self.is_member {
+            let event = EventKind::Flush { database: flush.database, keys: None };
+            self.events.record(Clock::default().machine_time(), event);
         }
-        self.events.record(Clock::default().machine_time(), EventKind::Flush { database, keys: None });
-        Ok(())
+        Ok(has_begun)
     }
+}
+
+fn flush_is_running() -> WireError {
+    WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later")
 }

@@ -22,7 +22,6 @@ use kvs_protocol::{BackupEnd, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::flushes::{Flushes, Lease};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::limits::STREAM_PARTS;
 use crate::responses::reply::BackupParts;
@@ -34,16 +33,10 @@ type Part = Result<BackupPart, WireError>;
 /// # Errors
 /// [`ErrorCode::Busy`] while another backup is running. An engine without backups reports [`ErrorCode::NotSupported`],
 /// either here or as the only part of the stream.
-pub(super) fn begin(
-    store: &Arc<dyn Backend>,
-    flushes: &Arc<Flushes>,
-    slots: &Arc<Semaphore>,
-) -> Result<BackupParts, WireError> {
+pub(super) fn begin(store: &Arc<dyn Backend>, slots: &Arc<Semaphore>) -> Result<BackupParts, WireError> {
     let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
     let store = Arc::clone(store);
-    let flushes = Arc::clone(flushes);
     spawn(slot, move |target| {
-        target.stream.lock().unwrap_or_else(PoisonError::into_inner).pause = Some(flushes.pause(None)?);
         store.backup_into(target, &[IDENTITY_NAME]).map(|backup| backup.last_sequence).map_err(for_client)
     })
 }
@@ -75,7 +68,7 @@ fn refusal(store: &dyn Backend) -> WireError {
 }
 
 fn run(write: impl FnOnce(&StreamStorage) -> Result<u64, WireError>, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
-    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), pause: None, files: 0, bytes: 0, crc32c: 0 };
+    let stream = Stream { sender: sender.clone(), staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 };
     let target = StreamStorage { stream: Arc::new(Mutex::new(stream)) };
     let last = write(&target).map(|last_sequence| {
         let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
@@ -110,8 +103,6 @@ struct Stream {
     /// Files that are held in memory until the engine renames them to their final name. These files are short
     /// manifests.
     staged: HashMap<String, Vec<u8>>,
-    /// Keeps flushes away until the first file, by which the engine has chosen the moment of the backup.
-    pause: Option<Lease>,
     files: u64,
     bytes: u64,
     crc32c: u32,
@@ -132,7 +123,6 @@ impl Stream {
     }
 
     fn begin(&mut self, name: &str) -> io::Result<()> {
-        self.pause = None;
         self.files += 1;
         self.send(BackupPart::File(name.to_owned()))
     }

@@ -1,5 +1,5 @@
 //! Serves the requests about the Raft log of a group: `log`, which the archiver sends, and `forfeit`. Also writes the
-//! notes by which all members learn of them, of a flush, of a restore, and of a shutdown.
+//! notes by which all members learn of them, of a restore, and of a shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -7,10 +7,8 @@ use std::sync::Arc;
 use kvs_commands::{Batch, wire_error};
 use kvs_engine::storage::Storage;
 use kvs_engine::{Backend, Error, Outcome};
-use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
-use kvs_protocol::channels::{
-    FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE,
-};
+use kvs_protocol::archive::{ENTRIES_FILE, EntryName, LogRequest, PAGE_FILE, Page};
+use kvs_protocol::channels::{FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE};
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -35,12 +33,6 @@ pub(crate) struct GroupLog {
 impl GroupLog {
     pub(super) fn new(store: &Arc<dyn Backend>, read: ReadLog) -> Self {
         Self { store: Arc::clone(store), read, readers: Arc::new(Semaphore::new(MAX_LOG_READERS)) }
-    }
-
-    /// Marks the place in the log after which a flush removes its first key. A full disk
-    /// must not prevent the flush, so it then has no mark. Returns whether it has one.
-    pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<bool> {
-        self.note_if_possible(FLUSH_NOTE, &flush)
     }
 
     /// Tells the group that the member with this address takes no more writes. Blocks until this member has applied the
@@ -84,11 +76,10 @@ impl GroupLog {
         Ok(page.head.index)
     }
 
-    /// Returns whether the note is in the log.
-    fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<bool> {
+    /// Like [`note`](Self::note), but a full disk is no error.
+    fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<()> {
         match self.note(channel, note) {
-            Ok(outcome) => Ok(Batch::check(outcome).is_ok()),
-            Err(Error::NoSpace | Error::TooManyFiles) => Ok(false),
+            Ok(_) | Err(Error::NoSpace | Error::TooManyFiles) => Ok(()),
             Err(error) => Err(error),
         }
     }

@@ -8,10 +8,11 @@ use kvs_commands::{
 };
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::stamps::NO_STAMP;
-use kvs_engine::{Backend, Completion, Listing, version_of};
+use kvs_engine::{Backend, Completion, Listing};
 use kvs_protocol::{Token, WireError};
 
 use super::all_keys::AllKeys;
+use super::flush_waits::WaitSlot;
 use super::monitors::Monitors;
 use super::redis_info;
 use super::server_info::ServerInfo;
@@ -36,6 +37,7 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) responses: &'a Arc<ResponseQueue>,
     /// The number of the running request, if it may [reply later](Host::defer), and has not chosen to.
     pub(super) deferrable: Cell<Option<u64>>,
+    pub(super) flush_wait: WaitSlot,
 }
 
 impl ConnectionHost<'_> {
@@ -71,10 +73,8 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        let feed = self.store.feed();
-        let stamp = feed.as_ref().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
-        let stored = self.store.version(key).map_err(|error| wire_error(&error))?;
-        let version = if feed.is_some_and(|feed| feed.flushes.hides(key)) { version_of(None) } else { stored };
+        let stamp = self.store.feed().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
+        let version = self.store.version(key).map_err(|error| wire_error(&error))?;
         self.responses
             .watched
             .add(WatchedKey { key: key.to_vec(), version, stamp }, &self.waiting.clients.registrations)
@@ -116,11 +116,11 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn count(&self, database: u8) -> Result<u64, WireError> {
-        self.all_keys.count(database)
+        self.all_keys.count(database, &self.flush_wait)
     }
 
     fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
-        self.all_keys.remove(database, b"", &self.responses.peer(self.session.token_name()))
+        self.all_keys.remove(database, b"", &self.responses.peer(self.session.token_name()), &self.flush_wait)
     }
 
     fn info(&self) -> Vec<Section> {
@@ -129,7 +129,11 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn databases(&self, may_block: bool) -> Result<Option<Vec<DatabaseStats>>, WireError> {
-        if may_block { self.all_keys.current_stats().map(Some) } else { Ok(self.store.database_stats()) }
+        if may_block {
+            self.all_keys.current_stats(&self.flush_wait).map(Some)
+        } else {
+            Ok(self.store.database_stats())
+        }
     }
 
     fn slow_requests(&self) -> Vec<SlowEntry> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvs_commands::{Registration, Request, Rights};
 use kvs_engine::Kind;
 use kvs_engine::database::split;
-use kvs_engine::feed::{Event, Feed, Position, Reading, RunningWatch};
+use kvs_engine::feed::{Cause, Event, Feed, Position, Reading, RunningWatch};
 use kvs_protocol::watch::{self, Watch, WatchLine};
 use kvs_protocol::{RequestId, Verb};
 use tokio::sync::watch::Receiver;
@@ -145,7 +145,7 @@ impl Watcher {
 
     /// The line for an event; `None` if the watch does not cover its key.
     fn line_of(&self, position: &Position, event: &Event, rights: &Rights) -> Option<WatchLine> {
-        let Event::Change { key, held, has_expired } = event else { return None };
+        let Event::Change { key, held, cause } = event else { return None };
         let (database, key) = split(key);
         let is_covered = database == self.database && key.starts_with(&self.watch.prefix);
         (is_covered && rights.permit_key_in(database, key)).then(|| WatchLine::Change {
@@ -154,7 +154,7 @@ impl Watcher {
             kind: held.as_ref().map(|held| held.kind.name().to_owned()),
             value: held.as_ref().filter(|held| held.kind == Kind::String).map(|held| held.value.clone()),
             expires_at_ms: held.as_ref().and_then(|held| held.expires_at),
-            has_expired: *has_expired && held.is_none(),
+            has_expired: *cause == Cause::Expiry && held.is_none(),
         })
     }
 }

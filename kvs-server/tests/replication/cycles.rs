@@ -1,11 +1,12 @@
 //! Searches the transactions of Redis clients for dependency cycles, with `kvs_testing::list_append`. Clients of all
 //! members append unique elements through single commands, `MULTI`, `WATCH` and scripts, read them also through `KEYS` and
-//! `EXISTS`, and pipeline their requests.
+//! `EXISTS`, and pipeline their requests. One more client flushes keys that they read.
 //!
 //! These tests kill and restart leaders. `random_faults.rs` and `partitions.rs` run the same check with their faults.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod connection;
+mod flushes;
 mod request;
 mod workload;
 
@@ -17,6 +18,7 @@ use kvs_testing::sized;
 use crate::replication::group::{MEMBERS, Members};
 use crate::replication::impairments::{Impairment, impair};
 use crate::support::say;
+use flushes::FIRST_FLUSH;
 use workload::Workload;
 
 /// The number of clients on each member.
@@ -59,7 +61,8 @@ fn assert_planted_anomalies_are_found(history: &[Transaction]) {
         (Outcome::Committed(_), &[Operation::Append(key, element)]) => Some((index, key, element)),
         _ => None,
     };
-    let (writer, key, element) = history.iter().enumerate().find_map(committed_append).unwrap();
+    let appends = || history.iter().enumerate().filter_map(committed_append);
+    let (writer, key, element) = appends().find(|(_, key, _)| *key < FIRST_FLUSH).unwrap();
     let kind_of = |planted: &[Transaction]| list_append::check(planted).unwrap_err().kind;
 
     let mut refused = history.to_vec();
@@ -80,6 +83,12 @@ fn assert_planted_anomalies_are_found(history: &[Transaction]) {
     let current = std::mem::replace(final_read, Operation::Read(key, Vec::new()));
     stale.push(Transaction { operations: vec![current], ..history.last().unwrap().clone() });
     assert_eq!(kind_of(&stale), AnomalyKind::Cycle);
+
+    let (_, flush, _) = appends().find(|(_, key, _)| *key >= FIRST_FLUSH).unwrap();
+    let mut returned = history.to_vec();
+    let operations = vec![Operation::Read(flush, Vec::new())];
+    returned.push(Transaction { operations, ..history.last().unwrap().clone() });
+    assert_eq!(kind_of(&returned), AnomalyKind::Cycle);
 }
 
 #[test]

@@ -1,15 +1,16 @@
-//! Tests the upgrade of a group whose release is too old for a rolling upgrade. `changes.rs` upgrades under writes.
+//! Tests what other releases do beside this one, and with its files. `changes.rs` upgrades under writes.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::replication::clients::command;
 use crate::replication::group::{MEMBERS, Members, poll, previous_program, server_program};
 use crate::replication::hot_keys::{Commands, server_with_cache};
+use crate::replication::impairments::{Impairment, impair};
 use crate::replication::stores::store_of;
 use crate::support::output;
-use kvs_testing::resp::bulk;
+use kvs_testing::resp::{self, Client, Reply, bulk, is_error, is_error_with, ok};
 
 /// The server of the release before the previous one.
 fn too_old_program() -> PathBuf {
@@ -95,4 +96,82 @@ fn the_previous_release_reads_changes_and_verifies_the_pages_of_hot_keys() {
             assert_eq!(code, Some(0), "{report}");
         }
     }
+}
+
+fn flush(members: &Members, number: usize) -> Reply {
+    Client::connect(members.addrs[number]).run("FLUSHALL")
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_group_refuses_flushes_while_a_member_runs_the_previous_release() {
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
+    start_with(&mut members, previous_program(), 0..MEMBERS);
+    members.wait_until_whole();
+    command(&members, 0, &["SET", "key", "old"]);
+
+    let [old, first, second] = members.by_role();
+    for number in [first, second] {
+        members.take(number).stop();
+        start_with(&mut members, server_program(), [number]);
+        members.wait_until_connected();
+    }
+    assert_eq!(members.leader(), old);
+    assert!(is_error(&flush(&members, first), "TRYAGAIN"));
+
+    members.take(old).stop();
+    start_with(&mut members, previous_program(), [old]);
+    members.wait_until_connected();
+    assert_ne!(members.leader(), old);
+    for number in 0..MEMBERS {
+        let reply = flush(&members, number);
+        assert!(is_error_with(&reply, &["BUSY", "0.10.0"]), "{reply:?}");
+        assert_eq!(command(&members, number, &["GET", "key"]), bulk("old"));
+    }
+
+    // A member that is down forbids no flush, and catches up when the flush has ended.
+    members.take(old).stop();
+    poll("the flush succeeds", || (flush(&members, first) == ok()).then_some(()));
+    command(&members, first, &["SET", "later", "new"]);
+    members.start_one(old);
+    members.wait_until_whole();
+    assert_eq!(command(&members, old, &["KEYS", "*"]), Reply::Array(vec![bulk("later")]));
+
+    stop_all(&members);
+    members.start_all();
+    for number in 0..MEMBERS {
+        assert_eq!(command(&members, number, &["KEYS", "*"]), Reply::Array(vec![bulk("later")]));
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn the_previous_release_opens_a_store_only_after_its_flush_has_ended() {
+    for engine in ["kvs", "sled"] {
+        let mut members = store_of(1, &["--engine", engine]);
+        members.start_all();
+        let mut client = Client::connect(members.addrs[0]);
+        client.ask(&["EVAL", "for key = 1, 5000 do redis.call('SET', key, 1) end", "0"]);
+
+        impair(&members, &[Impairment::FsyncMs([300; MEMBERS])]);
+        client.send(resp::command(&["FLUSHALL"]));
+        poll("the flush is in the files", || has_flush_mark(&members.data(0)).then_some(()));
+        members.take(0).kill();
+        impair(&members, &[]);
+
+        members.program = previous_program();
+        let (code, _, log) = output(&mut members.command(0));
+        assert!(code != Some(0) && ["format 12", "a-flush-needs"].iter().any(|it| log.contains(it)), "{log}");
+
+        start_with(&mut members, server_program(), [0]);
+        poll("a flush succeeds", || (flush(&members, 0) == ok()).then_some(()));
+        members.take(0).stop();
+        start_with(&mut members, previous_program(), [0]);
+        assert_eq!(command(&members, 0, &["DBSIZE"]), Reply::Number(0));
+    }
+}
+
+fn has_flush_mark(data: &Path) -> bool {
+    let manifest = std::fs::read_to_string(data.join("MANIFEST")).unwrap_or_default();
+    manifest.contains(r#""version":12"#) || data.join("a-flush-needs-a-newer-version.log").exists()
 }

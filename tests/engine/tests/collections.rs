@@ -11,7 +11,7 @@ use kvs_engine::verify::{FindingKind, Report, verify_storage};
 use kvs_engine::{
     Backend as _, Clock, Draft, Error, Held, Kind, KvStore, KvsEngine as _, Limits, Operation, Options, Outcome, Step,
 };
-use kvs_testing::EngineCalls as _;
+use kvs_testing::FlushCalls as _;
 
 use crate::contract::collections::{
     KINDS, MANY, add, contents_of, expire, fill, fill_with_group, filled, pages_of, sweep,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Backend as _, Error, KvStore, KvsEngine as _, Mutation, Options};
-use kvs_testing::{EngineCalls as _, Hooked};
+use kvs_testing::{EngineCalls as _, FlushCalls as _, Hooked};
 use support::{content_of, copy_when_prepared, open_with, used_bytes, wait_until};
 
 /// Whether the ballast file has its full size, which covers a compaction's output plus removal records.
@@ -51,7 +51,6 @@ fn sets_are_refused_while_the_log_checks_for_free_space() {
     tried.store(true, Ordering::SeqCst);
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Err(Error::NoSpace))), "{outcomes:?}");
     store.remove("one").unwrap();
-    // `clear` removes the remaining keys in batches.
     store.clear().unwrap();
     assert_eq!(store.count(None).unwrap(), 0);
 }
@@ -170,6 +169,19 @@ fn full_store() -> (MemoryStorage, KvStore, usize) {
     let count = (0..).find(|number| set(&store, *number).is_err()).expect("the disk fills up");
     wait_until("the disk is full", || store.stats().read_only);
     (disk, store, count)
+}
+
+#[test]
+fn a_flush_works_on_a_full_disk_and_frees_it() {
+    let (disk, store, count) = full_store();
+    assert_eq!(store.begin_flush(None, ""), Ok(true));
+    assert_eq!(store.get("key-0"), Ok(None));
+
+    // A step fails until a compaction has freed the space of the earlier ones.
+    wait_until("the sweep has ended", || store.sweep_flushes() == Ok(false));
+    wait_until("a set is accepted", || set(&store, count).is_ok());
+    wait_until("the keys take no space", || used_bytes(&disk) < 1024 * 1024);
+    assert_eq!(store.count(None), Ok(1));
 }
 
 /// The error message for a full disk recommends removing keys. Freeing one segment's worth of data must be enough, even

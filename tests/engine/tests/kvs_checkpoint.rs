@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{Backend as _, Error, KvStore, KvsEngine, Mutation, Options, Scan};
-use kvs_testing::{EngineCalls as _, Hooked};
+use kvs_testing::{EngineCalls as _, FlushCalls as _, Hooked};
 use support::{Model, is_full, used_bytes, wait_until};
 
 const NAME: &str = "CHECKPOINT";

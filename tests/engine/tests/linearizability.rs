@@ -5,7 +5,7 @@
 //!   durable.
 //! - If a crash interrupted an operation, the operation took effect either before the crash or never.
 //! - A batch counts as one operation on all its keys.
-//! - A scan or a clear counts as one operation per key, in any order.
+//! - A scan counts as one operation per key, in any order.
 //!
 //! The checker is in `kvs_testing::history`. The contract tests use the same checker without crashes.
 
@@ -17,9 +17,9 @@ use std::sync::{Arc, Mutex};
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Backend as _, Condition, Error, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Outcome};
-use kvs_testing::EngineCalls as _;
 use kvs_testing::history::{Action, Event, Step, is_explained};
 use kvs_testing::sized;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 use support::slow::Slow;
 use support::{Random, figure, tiny, wait_until};
 
@@ -104,7 +104,7 @@ impl Request {
             Self::SetIf(key, condition, value) => vec![vec![(key, Action::SetIf(condition, value, true))]],
             Self::Remove(key) | Self::Take(key) | Self::Compare(key, None) => vec![vec![(key, Action::Removed)]],
             Self::Batch(step, _) => vec![step],
-            Self::Clear => KEYS.map(|key| vec![(key, Action::Cleared)]).into(),
+            Self::Clear => vec![KEYS.map(|key| (key, Action::Cleared)).into()],
         }
     }
 

@@ -2,7 +2,6 @@
 
 mod backup;
 mod bit_flips;
-mod clearing;
 mod cold_records;
 mod collections;
 mod contract;
@@ -13,6 +12,7 @@ mod eviction;
 mod example;
 mod expiry;
 mod file_order;
+mod flushes;
 mod format;
 mod framed_log;
 mod full_disk;

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Condition, Error, KvStore, KvsEngine, Mutation, Options, SyncPolicy};
-use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};

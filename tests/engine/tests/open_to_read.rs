@@ -9,8 +9,8 @@ use kvs_engine::backup::restore_storage;
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::verify::verify_storage;
 use kvs_engine::{Error, KvStore, KvsEngine as _, SyncPolicy};
-use kvs_testing::EngineCalls as _;
 use kvs_testing::sized;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 use support::read_only::ReadOnly;
 use support::{Random, content_of, open_with, tiny};
 

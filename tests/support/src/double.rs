@@ -8,6 +8,7 @@ use std::sync::Arc;
 use kvs_engine::backup::Backup;
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::Feed;
+use kvs_engine::flushes::Flushes;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Backend, Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvsEngine, Listing, Operation, Page, PlainSet,
@@ -50,6 +51,10 @@ pub trait Double: Send + Sync + 'static {
 
     /// Runs before each page of any scan.
     fn before_scan(&self, _database: Option<u8>, _scan: &Scan) {}
+
+    fn sweep_flushes(&self) -> Result<bool> {
+        self.inner().sweep_flushes()
+    }
 
     fn fatal(&self) -> Option<Error> {
         self.inner().fatal()
@@ -193,6 +198,14 @@ impl<D: Double> Backend for Doubled<D> {
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         self.0.inner().trash(max)
+    }
+
+    fn flushes(&self) -> Arc<Flushes> {
+        self.0.inner().flushes()
+    }
+
+    fn sweep_flushes(&self) -> Result<bool> {
+        self.0.sweep_flushes()
     }
 
     fn trash_records(&self) -> Result<u64> {

@@ -1,6 +1,5 @@
 //! Gives each engine short forms of the operations that tests send most.
 
-use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::{
     Action, Condition, Entry, Expected, Expiry, KvsEngine, Mutation, Operation, Outcome, Page, Result, Scan,
 };
@@ -41,17 +40,6 @@ pub trait EngineCalls: KvsEngine {
     /// Applies all mutations, or none.
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()> {
         self.execute(Operation::Batch(mutations)).map(drop)
-    }
-
-    /// Removes all keys, in many batches.
-    fn clear(&self) -> Result<()> {
-        let mut scan = Scan { values: false, max_keys: CLEAR_BATCH_KEYS, ..Scan::default() };
-        loop {
-            let Page { entries, next } = self.scan(&scan)?;
-            self.write_batch(entries.into_iter().map(|entry| Mutation::Remove { key: entry.key }).collect())?;
-            let Some(next) = next else { return self.flush() };
-            scan.after = Some(next);
-        }
     }
 
     /// All entries whose keys begin with `prefix`.

@@ -1,5 +1,6 @@
 //! Defines `Event`, which is what a feed reports.
 
+use crate::execution::cause::Cause;
 use crate::execution::draft::Held;
 
 /// A change or a message.
@@ -12,8 +13,8 @@ pub enum Event {
         /// `None` if the key was removed. A collection has no value here. A string is still
         /// [paged](Held::is_paged) unless its key is [watched](super::Watches).
         held: Option<Held>,
-        /// Whether the request found the key expired.
-        has_expired: bool,
+        /// What has ended the former value.
+        cause: Cause,
     },
     /// A message was published.
     Message {
@@ -22,4 +23,13 @@ pub enum Event {
         /// The message.
         payload: Vec<u8>,
     },
+}
+
+impl Event {
+    /// Names the cause of a change that a request has made on behalf of something else.
+    pub(crate) fn attribute_to(&mut self, real_cause: Cause) {
+        if let Self::Change { cause: cause @ Cause::Request, .. } = self {
+            *cause = real_cause;
+        }
+    }
 }

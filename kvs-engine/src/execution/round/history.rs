@@ -4,7 +4,7 @@
 //! event, and those of a [paged string](super::paged_strings) that nobody watches in a group.
 
 use crate::execution::draft::{Changed, Content, Held, Slot};
-use crate::execution::feed::Event;
+use crate::execution::feed::{Cause, Event};
 use crate::interface::kind::Kind;
 
 /// The changes of the clients' keys and the messages of a round, in the order of its requests.
@@ -29,7 +29,7 @@ pub(super) enum Step {
 pub(super) struct KeyStep {
     pub(super) key: Vec<u8>,
     pub(super) content: Option<Content>,
-    pub(super) has_expired: bool,
+    pub(super) cause: Cause,
     /// Whether the entry of a group must keep the bytes that this change gives a paged string.
     pub(super) is_pinned: bool,
 }
@@ -66,7 +66,7 @@ impl History {
     /// Whether a change needs no event besides the last one of its key, because both change only elements.
     #[inline]
     pub(super) fn only_changes_elements_again(&self, Changed { slot, content, .. }: Changed<'_>) -> bool {
-        let Some(last) = self.last_change(slot).filter(|last| !last.has_expired) else { return false };
+        let Some(last) = self.last_change(slot).filter(|last| last.cause == Cause::Request) else { return false };
         last.content.as_ref().zip(content).is_some_and(|(old, new)| {
             is_collection(old) && is_collection(new) && old.kind == new.kind && old.expires_at == new.expires_at
         })
@@ -120,8 +120,8 @@ impl Step {
             false => Held::of_kind(content.kind, Vec::new(), content.expires_at),
         };
         match self {
-            Self::Change(KeyStep { key, content, has_expired, .. }) => {
-                Event::Change { key, held: content.map(held_of), has_expired }
+            Self::Change(KeyStep { key, content, cause, .. }) => {
+                Event::Change { key, held: content.map(held_of), cause }
             }
             Self::Message { channel, payload } => Event::Message { channel, payload },
         }

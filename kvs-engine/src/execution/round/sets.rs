@@ -5,8 +5,8 @@
 
 use super::{Admission, History, KeyStep, MAX_BYTES, Ran, Round, Step, Work};
 use crate::error::Result;
+use crate::execution::cause::Cause;
 use crate::execution::draft::{CacheUpdate, Changed, Content, ContentChange, Held, Source};
-use crate::execution::flushes::DraftFlushes;
 use crate::execution::stamps::{DraftStamps, Stamps};
 use crate::execution::write_counts::WrittenDatabases;
 use crate::interface::database::is_internal;
@@ -16,7 +16,6 @@ use crate::system::deadline;
 
 impl Round {
     /// Like [`run`](Self::run), on a draft of `source` at the time `now`. `None` if the requests need that draft.
-    /// No flush may be running.
     pub fn of_sets<'w>(
         source: &mut dyn Source,
         stamps: &Stamps,
@@ -38,7 +37,7 @@ impl Round {
 
             written.add(key);
             changes.push((key.to_vec(), Some(content.clone())));
-            let change = KeyStep { key: key.to_vec(), content: Some(content), has_expired: false, is_pinned: false };
+            let change = KeyStep { key: key.to_vec(), content: Some(content), cause: Cause::Request, is_pinned: false };
             history.push(Step::Change(change));
             if history.bytes >= MAX_BYTES {
                 break;
@@ -55,7 +54,7 @@ impl Round {
             written,
             cache_update: CacheUpdate::default(),
             stamps: DraftStamps::default(),
-            flushes: DraftFlushes::default(),
+            flush: None,
             has_missed: false,
             panic: None,
         })

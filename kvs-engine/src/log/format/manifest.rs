@@ -12,7 +12,9 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use super::file::{json_line, read_single_line};
-use super::{BACKUP_NAME, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, NEWEST_VERSION, OLDEST_VERSION, id_of};
+use super::{
+    BACKUP_NAME, FLUSH_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, NEWEST_VERSION, OLDEST_VERSION, id_of,
+};
 use crate::error::{Error, Result};
 use crate::log::ballast;
 use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
@@ -30,6 +32,9 @@ const LOG_DIGITS: usize = 32;
 pub(crate) struct Manifest {
     /// The format version.
     pub(crate) version: u32,
+    /// Set exactly while the version is [`FLUSH_VERSION`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) flush: Option<FlushMark>,
     /// The log ID: 32 hexadecimal digits that every segment repeats.
     pub(crate) log: String,
     /// The kind of payloads in the log. The field is omitted from the JSON if the log belongs to a store.
@@ -44,6 +49,16 @@ pub(crate) struct Manifest {
     pub(crate) sealed_through: u64,
     /// All segments by ascending number, unsealed ones last.
     pub(crate) segments: Vec<SegmentEntry>,
+}
+
+/// Says that the log may have the records of flushes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FlushMark {
+    /// The format version that all other records need.
+    pub(crate) version: u32,
+    /// Only records after this sequence count. An older program may have stored one, and has served its keys since.
+    pub(crate) after: u64,
 }
 
 /// The kind of payloads in a log. Prevents opening a store as a standalone log, and vice versa.
@@ -133,6 +148,33 @@ struct Version {
 }
 
 impl Manifest {
+    /// The format version that the log has without flushes.
+    pub(crate) fn lasting_version(&self) -> u32 {
+        self.flush.map_or(self.version, |mark| mark.version)
+    }
+
+    /// Raises the [lasting version](Self::lasting_version) to at least `version`.
+    pub(crate) fn raise_version(&mut self, version: u32) {
+        let lasting = self.flush.as_mut().map_or(&mut self.version, |mark| &mut mark.version);
+        *lasting = version.max(*lasting);
+    }
+
+    /// Keeps older programs out while the records of flushes may follow.
+    pub(crate) fn mark_flush(&mut self) {
+        self.flush.get_or_insert(FlushMark { version: self.version, after: self.durable });
+        self.version = FLUSH_VERSION;
+    }
+
+    pub(crate) fn unmark_flush(&mut self) {
+        self.version = self.lasting_version();
+        self.flush = None;
+    }
+
+    /// Whether the record of a flush with this sequence hides keys.
+    pub(crate) fn counts_flush_at(&self, sequence: u64) -> bool {
+        self.flush.is_some_and(|mark| sequence > mark.after)
+    }
+
     /// The total size of the sealed segments.
     pub(crate) fn sealed_bytes(&self) -> u64 {
         self.segments.iter().filter_map(|entry| Some(entry.sealed?.bytes)).sum()
@@ -192,7 +234,7 @@ impl Manifest {
     /// Describes the first invalid field, without reading the segments. Code that increments the generation, sequences
     /// or segment numbers relies on this check to rule out overflow.
     fn defect(&self) -> Option<&'static str> {
-        let Self { version: _, log, holds: _, generation, durable, sealed_through, segments } = self;
+        let Self { version, flush, log, holds: _, generation, durable, sealed_through, segments } = self;
         let is_valid = |sealed: Sealed| {
             let Sealed { bytes, records, first, last, compacted_at } = sealed;
             let is_counted = (1..=last).contains(&first) && records > 0 && records <= last - first + 1;
@@ -201,6 +243,9 @@ impl Manifest {
         let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         if log.len() != LOG_DIGITS || !log.bytes().all(is_digit) {
             return Some("the log ID is not 32 hexadecimal digits");
+        }
+        if (*version == FLUSH_VERSION) != flush.is_some_and(|mark| mark.version < FLUSH_VERSION) {
+            return Some("the version does not match the mark of flushes");
         }
         if [*generation, *durable, *sealed_through].into_iter().any(|number| number > MAX_NUMBER) {
             return Some("a number is too large");
@@ -317,6 +362,7 @@ mod tests {
 
     fn example() -> Manifest {
         Manifest {
+            flush: None,
             version: FORMAT_VERSION,
             log: "00112233445566778899aabbccddeeff".into(),
             holds: Holds::Records,

@@ -90,7 +90,16 @@ mod tests {
     fn manifest(log: &str, holds: Holds, ids: &[u64]) -> Manifest {
         let segments = ids.iter().map(|id| SegmentEntry { id: *id, sealed: None }).collect();
         let log = log.to_owned();
-        Manifest { version: FORMAT_VERSION, log, holds, generation: 1, durable: 5, sealed_through: 5, segments }
+        Manifest {
+            version: FORMAT_VERSION,
+            flush: None,
+            log,
+            holds,
+            generation: 1,
+            durable: 5,
+            sealed_through: 5,
+            segments,
+        }
     }
 
     /// A directory with segment file 7.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use fastrand::Rng;
 use kvs_engine::database::{PAGES, TRASH, stored_key};
-use kvs_engine::feed::Event;
+use kvs_engine::feed::{Cause, Event};
 use kvs_engine::{
     Action, Effects, Expected, Held, Kind, KvStore, KvsEngine as _, Mutation, Observer, Operation, Options, Outcome,
     Result, Steps, SyncPolicy,
@@ -142,7 +142,7 @@ fn events_on_draft(batch: Batch<Element>, now: u64, results: &[Result<Outcome>],
             );
         let has_expired = batch.expired.contains(&index) || result.is_err() && effects.expired.contains(&key);
         if result.is_ok() || has_expired {
-            events.push(Event::Change { key, held, has_expired });
+            events.push(Event::Change { key, held, cause: if has_expired { Cause::Expiry } else { Cause::Request } });
         }
     }
     events.extend(messages.map(to_event));

@@ -26,7 +26,7 @@ pub(super) struct Recording {
 }
 
 impl Recording {
-    fn now(&self) -> u64 {
+    pub(super) fn now(&self) -> u64 {
         self.clock.fetch_add(1, Ordering::SeqCst)
     }
 }

@@ -6,6 +6,8 @@
 use kvs_testing::list_append::{Element, Key, Operation, Outcome};
 use kvs_testing::resp::{Reply, is_error};
 
+use super::flushes::{FIRST_FLUSH, witness};
+
 /// The errors that promise that a request has no effect.
 const REFUSALS: [&str; 4] = ["LOADING", "TRYAGAIN", "EXECABORT", "ERR the leader was lost"];
 
@@ -36,10 +38,11 @@ pub(super) enum Form {
     Renaming,
     Keys,
     Exists,
+    Witnesses,
 }
 
 impl Form {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::Single,
         Self::Mget,
         Self::Multi,
@@ -48,6 +51,7 @@ impl Form {
         Self::Renaming,
         Self::Keys,
         Self::Exists,
+        Self::Witnesses,
     ];
 }
 
@@ -102,6 +106,14 @@ impl Request {
         Self { form: Form::Exists, commands: vec![words], operations }
     }
 
+    /// Reads witnesses of a [flush](super::flushes), together with lists.
+    pub(super) fn witnesses(flush: Key, numbers: &[u64], keys: &[Key]) -> Self {
+        let mut request = Self { form: Form::Witnesses, ..Self::mget(keys) };
+        request.commands[0].extend(numbers.iter().map(|number| witness(flush, *number)));
+        request.operations.extend(numbers.iter().map(|_| Operation::Read(flush, Vec::new())));
+        request
+    }
+
     /// Overwrites the first of the lists that were read after `WATCH`, with one more element. The reads belong to the
     /// transaction, because `EXEC` commits only if they are still current.
     pub(super) fn write_back(mut operations: Vec<Operation>, element: Element) -> Self {
@@ -136,8 +148,12 @@ impl Request {
         };
 
         for (operation, result) in self.operations.iter_mut().zip(&results) {
-            if let Operation::Read(_, elements) = operation {
-                *elements = decode(result);
+            match operation {
+                Operation::Read(flush @ FIRST_FLUSH.., elements) => {
+                    elements.extend((*result == Reply::Nil).then_some(*flush));
+                }
+                Operation::Read(_, elements) => *elements = decode(result),
+                Operation::Append(..) => {}
             }
         }
         Outcome::Committed(now)

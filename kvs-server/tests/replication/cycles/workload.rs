@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use kvs_testing::Random;
-use kvs_testing::list_append::{Element, Key, Operation};
+use kvs_testing::list_append::{Element, Key, Operation, Outcome, Transaction};
 
 use super::connection::{Connection, Recording};
+use super::flushes::{FIRST_FLUSH, WITNESSES, flush_witnesses, store_witnesses};
 use super::request::{Form, Request};
 use crate::replication::group::{MEMBERS, Members};
 use crate::support::{Over, until};
@@ -26,6 +27,8 @@ const MAX_REQUESTS_OF_PIPELINE: u64 = 8;
 const MAX_OPERATIONS_OF_REQUEST: u64 = 4;
 /// The pause between the pipelines of a client, which leaves CPU time to the other clients of a test.
 const PAUSE: Duration = Duration::from_millis(10);
+/// The time for which witnesses exist before their flush.
+const WITNESS_LIFE: Duration = Duration::from_millis(100);
 /// The time between the requests of some pipelines, which puts them into different batches of the server.
 const GAP: Duration = Duration::from_millis(2);
 /// How many successes of a client show its progress. The replies of the first may already have been on their way.
@@ -55,6 +58,8 @@ pub(crate) struct Workload<'a> {
     next_element: AtomicU64,
     /// The number of fully committed pipelines of each client. Client `n` uses member `n % MEMBERS`.
     successes: Vec<AtomicU64>,
+    /// The last flush whose witnesses have been stored; 0 if there is none.
+    last_flush: AtomicU64,
     is_over: AtomicBool,
 }
 
@@ -66,6 +71,7 @@ impl<'a> Workload<'a> {
             recording: Recording::default(),
             next_element: AtomicU64::new(0),
             successes: (0..clients * MEMBERS).map(|_| AtomicU64::new(0)).collect(),
+            last_flush: AtomicU64::new(0),
             is_over: AtomicBool::new(false),
         };
 
@@ -75,6 +81,7 @@ impl<'a> Workload<'a> {
             for client in 0..workload.successes.len() {
                 scope.spawn(move || workload.run_client(client));
             }
+            scope.spawn(|| workload.run_flushes());
             workload.wait_for_clients_of(&[0, 1, 2]);
             faults(workload);
             workload.wait("each form commits", || workload.recording.commits.lock().unwrap().len() == Form::ALL.len());
@@ -114,6 +121,30 @@ impl<'a> Workload<'a> {
         }
     }
 
+    /// Stores witnesses and flushes them, through each member in turn.
+    fn run_flushes(&self) {
+        let _over = Over(&self.is_over);
+        let mut members = self.members.addrs.iter().copied().cycle().take_while(|_| {
+            std::thread::sleep(WITNESS_LIFE);
+            !self.is_over.load(SeqCst)
+        });
+        // Witnesses with an unknown outcome may arrive at any time, so each try has a prefix of its own.
+        for flush in FIRST_FLUSH.. {
+            let Some(member) = members.next() else { return };
+            if !store_witnesses(member, flush) {
+                continue;
+            }
+            self.last_flush.store(flush, SeqCst);
+
+            // Only the first try that takes effect removes keys.
+            let sent = self.recording.now();
+            let is_acknowledged = members.any(|member| flush_witnesses(member, flush).unwrap_or(false));
+            let outcome = if is_acknowledged { Outcome::Committed(self.recording.now()) } else { Outcome::Unknown };
+            let operations = vec![Operation::Append(flush, flush)];
+            self.recording.history.lock().unwrap().push(Transaction { connection: sent, sent, outcome, operations });
+        }
+    }
+
     /// Sends a random pipeline, or a transaction with `WATCH`. Returns whether everything has committed.
     fn transact(&self, connection: &mut Connection<'_>, mix: Mix, random: &mut Random) -> bool {
         if mix != Mix::OnlyReads && random.one_in(4) {
@@ -147,11 +178,13 @@ impl<'a> Workload<'a> {
 
     fn request(&self, mix: Mix, random: &mut Random) -> Request {
         let places = 0..=random.below(MAX_OPERATIONS_OF_REQUEST);
+        let flush = self.last_flush.load(SeqCst);
         match random.below(8) {
             0 => Request::multi(places.map(|_| self.operation(mix, random)).collect()),
             1..=3 if mix == Mix::All => Request::script(places.map(|_| self.operation(mix, random)).collect()),
             4 => Request::mget(&places.map(|_| self.key(random)).collect::<Vec<_>>()),
             5 if mix == Mix::All => Request::renaming(self.named_keys()[usize::from(random.one_in(2))], self.element()),
+            6 if flush > 0 => Request::witnesses(flush, &[0; 2].map(|_| random.below(WITNESSES)), &[self.key(random)]),
             _ => Request::single(self.operation(mix, random)),
         }
     }

@@ -12,7 +12,7 @@ use crate::replication::impairments::{Impairment, impair};
 use crate::replication::stores::{on_each_store, store_of};
 use crate::support::{Over, Wire, until};
 
-/// More keys than one page of a scan has, and than ten batches of a flush.
+/// More keys than one page of a scan has, and than ten steps of a sweep.
 const OLD_KEYS: usize = 10_500;
 
 fn old_keys() -> Vec<String> {
@@ -170,28 +170,71 @@ fn no_client_sees_half_of_a_flush_and_each_write_is_before_or_after_it() {
     });
 }
 
-#[test]
-#[ignore = "needs several servers and much time; make test-all runs it"]
-fn a_flush_that_loses_its_leader_gets_no_ok_and_removes_no_later_write() {
-    let members = Members::start();
-    members.wait_until_connected();
-    let [leader, follower, _] = members.by_role();
-    let mut flushing = Client::connect(members.addrs[follower]);
-    let mut client = Client::connect(members.addrs[follower]);
+/// Sends a flush through a member, and returns its client once another client has seen the flush.
+fn begin_slow_flush(members: &Members, member: usize) -> Client {
+    let [mut flushing, mut client] = [(); 2].map(|()| Client::connect(members.addrs[member]));
     fill(&mut client);
 
-    // Each of the flush's eleven batches then takes several of these fsyncs.
-    impair(&members, &[Impairment::FsyncMs([400; MEMBERS])]);
+    // Each of the sweep's eleven steps then takes some of these fsyncs.
+    impair(members, &[Impairment::FsyncMs([200; MEMBERS])]);
     flushing.send(resp::command(&["FLUSHDB"]));
     until("the flush has begun", || (client.run("EXISTS old:0") == Reply::Number(0)).then_some(()));
-    members.take(leader).kill();
-    impair(&members, &[Impairment::FsyncMs([0; MEMBERS])]);
+    flushing
+}
 
-    until("a new leader serves", || (client.run("SET old:1 new") == ok()).then_some(()));
-    assert_ne!(flushing.reply(), Some(ok()));
-    assert_eq!(client.run("GET old:1"), bulk("new"));
-    assert_eq!(client.run("FLUSHDB"), ok());
-    assert_eq!(client.run("DBSIZE"), Reply::Number(0));
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn a_flush_that_loses_its_leader_gets_its_ok_and_removes_no_later_write() {
+    let members = Members::start();
+    for is_killed in [true, false] {
+        members.wait_until_connected();
+        let [leader, follower, _] = members.by_role();
+        let mut flushing = begin_slow_flush(&members, follower);
+        let process = members.take(leader);
+        if is_killed {
+            process.kill();
+        } else {
+            process.stop();
+        }
+
+        let mut client = Client::connect(members.addrs[follower]);
+        until("a new leader serves", || (client.run("SET old:1 new") == ok()).then_some(()));
+        assert_eq!(client.run("KEYS *"), Reply::Array(vec![bulk("old:1")]));
+        impair(&members, &[]);
+        assert_eq!(flushing.reply(), Some(ok()));
+        assert_eq!([client.run("GET old:1"), client.run("DBSIZE")], [bulk("new"), Reply::Number(1)]);
+        members.start_one(leader);
+    }
+}
+
+#[test]
+fn no_flushed_key_returns_after_a_kill() {
+    for engine in ["kvs", "sled"] {
+        let members = store_of(1, &["--engine", engine]);
+        members.start_all();
+        let _flushing = begin_slow_flush(&members, 0);
+        members.take(0).kill();
+
+        impair(&members, &[]);
+        members.start_all();
+        let mut client = Client::connect(members.addrs[0]);
+        assert_eq!(["KEYS *", "DBSIZE"].map(|line| client.run(line)), [Reply::Array(Vec::new()), Reply::Number(0)]);
+    }
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn a_tracking_client_gets_one_message_for_a_flush() {
+    on_each_store(&[], |members, member| {
+        let [mut client, mut tracking] = [(); 2].map(|()| Client::connect(members.addrs[member]));
+        fill(&mut client);
+        tracking.run("HELLO 3");
+        assert_eq!(tracking.run("CLIENT TRACKING ON BCAST"), ok());
+
+        assert_eq!([client.run("FLUSHDB"), client.run("SET last 1")], [ok(), ok()]);
+        let invalidated_keys = [(); 2].map(|()| Reply::from(tracking.frame().unwrap().items.pop().unwrap()));
+        assert_eq!(invalidated_keys, [Reply::Null, Reply::Array(vec![bulk("last")])]);
+    });
 }
 
 #[test]

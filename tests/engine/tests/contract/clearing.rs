@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use kvs_engine::{Backend, Error, KvsEngine, Scan};
-use kvs_testing::EngineCalls as _;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, set};

@@ -8,7 +8,7 @@ use kvs_engine::{
     Action, Backend, Condition, Draft, Error, Expected, Expiry, ExpiryCondition, Kind, KvsEngine, Mutation, Operation,
     Outcome, Program as _, Result, Scan, dump,
 };
-use kvs_testing::EngineCalls as _;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 use serde_json::{Value, json};
 
 use crate::contract::fixture::Fixture;

@@ -3,7 +3,7 @@
 use kvs_engine::database::{DATABASES, stored_key};
 use kvs_engine::limits::MAX_KEY_BYTES;
 use kvs_engine::{Backend, Error, KvsEngine, Mutation, Scan};
-use kvs_testing::EngineCalls as _;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 
 use crate::contract::fixture::Fixture;
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::feed::{Event, Listener, Subscriptions};
+use kvs_engine::feed::{Cause, Event, Listener, Subscriptions};
 use kvs_engine::{Backend as _, Error, Held, Kind, KvsEngine, Measure, Mutation, Outcome};
 use kvs_testing::EngineCalls as _;
 
@@ -29,7 +29,7 @@ impl Listener for Recorder {
 
 fn change(key: &str, held: Option<(Kind, &str)>) -> Event {
     let held = held.map(|(kind, value)| Held::of_kind(kind, value.into(), None));
-    Event::Change { key: key.into(), held, has_expired: false }
+    Event::Change { key: key.into(), held, cause: Cause::Request }
 }
 
 pub(crate) fn feed_reports_collections_and_messages_and_on_request_strings<F: Fixture>() {

@@ -21,7 +21,7 @@ use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{
     Action, Expected, Expiry, Kind, KvStore, KvsEngine, Limits, Mutation, Operation, Options, Outcome, Step,
 };
-use kvs_testing::EngineCalls as _;
+use kvs_testing::{EngineCalls as _, FlushCalls as _};
 use serde::{Deserialize, Serialize};
 
 use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_busily, fill_with_group, filled};
@@ -232,6 +232,19 @@ pub(crate) fn write_paged_strings() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
+/// Like [`write_paged_strings`], with a flush whose sweep has not begun. One of its keys has been set again.
+pub(crate) fn write_flush() -> (MemoryStorage, Contents) {
+    let (disk, mut contents) = write_paged_strings();
+    let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
+    store.set("flushed string", "hidden").expect("the directory is in memory");
+    store.set("flushed and set again", "hidden").expect("the directory is in memory");
+    fill(&store, b"flushed list", Kind::List, 3);
+
+    assert_eq!(store.begin_flush(Some(0), "flushed "), Ok(true));
+    set(&store, &mut contents, b"flushed and set again", b"after the flush");
+    (disk.after_kill(), contents)
+}
+
 /// Counts the sections of a checkpoint file: the full checkpoint plus its deltas. Each section ends with a `covered`
 /// line.
 pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
@@ -348,7 +361,7 @@ fn write_the_fixture() {
         let (mut disk, mut contents) = if is("backup-") {
             write_backup()
         } else if is("format-") {
-            write_paged_strings()
+            write_flush()
         } else {
             write()
         };

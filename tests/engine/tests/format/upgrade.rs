@@ -7,11 +7,12 @@ use kvs_engine::log::{Entry, FramedLog};
 use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::verify::verify;
 use kvs_engine::{Kind, KvStore, KvsEngine as _};
+use kvs_testing::FlushCalls as _;
 
 use crate::contract::collections::{MANY, contents_of, fill, fill_busily, fill_with_group, filled, sweep};
 use crate::contract::field_times::fill_with_times;
 use crate::format::fixture::{
-    EXPIRES_AT, Held, content_of, differences, from_lines, options, parts_of, write_backup, write_paged_strings,
+    EXPIRES_AT, Held, content_of, differences, from_lines, options, parts_of, write_backup, write_flush,
 };
 use crate::format::log;
 use crate::paged_strings::{set_paged, text};
@@ -55,6 +56,9 @@ const CHECKPOINTS: &[(&str, u32)] = &[
     ("format-6", 4),
     ("release-a4c32e31", 4),
 ];
+
+/// The fixtures with a running flush. Their version ends with that flush.
+const FLUSHES: &[(&str, u32)] = &[("format-12", 12)];
 
 /// The backup fixtures, each with the version of its `BACKUP` file.
 const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];
@@ -199,6 +203,42 @@ fn every_format_migrates_at_its_first_paged_string() {
     }
 }
 
+fn assert_version(directory: &Path, version: u32) {
+    let manifest = std::fs::read_to_string(directory.join("MANIFEST")).expect("text");
+    assert!(manifest.contains(&format!(r#"{{"manifest":{{"version":{version},"#)), "not {version}: {manifest}");
+}
+
+#[test]
+fn every_format_migrates_for_the_time_of_a_flush() {
+    for (format, version) in FORMATS {
+        let copy = copy_of(format);
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        store.set("flushed", "value").expect("the store accepts writes");
+        assert_eq!(store.begin_flush(Some(0), "flushed"), Ok(true), "{format}");
+        store.close().expect("the store closes");
+        assert_version(copy.path(), 12);
+
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
+        again.finish_flushes().expect("the store accepts removals");
+        assert_version(copy.path(), *version.max(&3));
+        assert_eq!(differences(&again, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
+    }
+}
+
+#[test]
+fn every_stored_flush_hides_its_keys_and_goes_on() {
+    for (format, version) in FLUSHES {
+        let copy = copy_of(format);
+        assert_version(copy.path(), *version);
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        assert_eq!(store.get("flushed string"), Ok(None), "{format}");
+
+        store.finish_flushes().expect("the store accepts removals");
+        assert_eq!(differences(&store, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
+        assert_version(copy.path(), 11);
+    }
+}
+
 /// Recovery must use a checkpoint in an old format instead of deleting it.
 #[test]
 fn every_checkpoint_version_shortens_log_replay() {
@@ -282,9 +322,9 @@ fn every_standalone_log_version_opens_with_all_its_entries() {
 /// Fails if the file format changed without a version bump, or if a version has no fixture.
 #[test]
 fn current_format_versions_have_fixtures() {
-    let ((store, _), (backup, _), (log, _)) = (write_paged_strings(), write_backup(), log::write());
+    let ((store, _), (backup, _), (log, _)) = (write_flush(), write_backup(), log::write());
     for (disk, name, fixtures) in [
-        (&store, "MANIFEST", FORMATS),
+        (&store, "MANIFEST", FLUSHES),
         (&store, "CHECKPOINT", CHECKPOINTS),
         (&backup, "BACKUP", BACKUPS),
         (&log, "MANIFEST", LOGS),
@@ -298,7 +338,7 @@ fn current_format_versions_have_fixtures() {
 
 #[test]
 fn every_fixture_is_used_by_a_test() {
-    let opened = [FORMATS, CHECKPOINTS, BACKUPS, LOGS].concat();
+    let opened = [FORMATS, FLUSHES, CHECKPOINTS, BACKUPS, LOGS].concat();
     for entry in std::fs::read_dir(directory_of("")).expect("the fixtures are there") {
         let path = entry.expect("readable").path();
         let is_opened = opened.iter().any(|(name, _)| path.ends_with(name));

@@ -44,6 +44,7 @@ fn storage_with_slot(slot: u32) -> MemoryStorage {
     let (offset, bytes) = segment(&storage, 2, 1, "old");
     let sealed = Some(Sealed { bytes, records: 1, first: 1, last: 1, compacted_at: Some(1) });
     let manifest = Manifest {
+        flush: None,
         version: FORMAT_VERSION,
         log: LOG.into(),
         holds: Holds::Records,
