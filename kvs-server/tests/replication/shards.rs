@@ -14,7 +14,7 @@ use kvs_torture::{FileSystem, LoopMount};
 use crate::replication::group::{poll, server_program};
 use crate::replication::network::Network;
 use crate::support::{output, say};
-use kvs_testing::resp::{Reply, bulk, error, is_error, ok};
+use kvs_testing::resp::{self, Reply, bulk, error, is_error, ok};
 use load::TAGS;
 use store::{Router, SHARDS, Store};
 
@@ -43,6 +43,25 @@ fn the_number_of_shards_changes_under_load_and_no_request_is_refused() {
     assert_eq!([1, 2].map(|shard| store.connect(shard).run("DBSIZE")), [Reply::Number(0), Reply::Number(0)]);
     assert_eq!(error(&store.connect(0).run("MGET a b")), None, "one shard permits several slots again");
     store.stop_and_verify();
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
+fn no_flushed_key_moves_to_another_shard() {
+    let store = Store::new(1, None);
+    store.start();
+    let [mut client, mut flushing] = [0, 0].map(|shard| store.connect(shard));
+    // The sweep must last longer than the start of a move.
+    for part in 0..400 {
+        let pairs = (0..1_000).flat_map(|number| [format!("{part}:{number}"), String::new()]);
+        assert_eq!(client.ask(&["MSET".to_owned()].into_iter().chain(pairs).collect::<Vec<_>>()), ok());
+    }
+
+    flushing.send(resp::command(&["FLUSHALL"]));
+    poll("the flush has begun", || (client.run("EXISTS 0:0") == Reply::Number(0)).then_some(()));
+    store.settle(2);
+    assert_eq!([0, 1].map(|shard| store.connect(shard).run("DBSIZE")), [Reply::Number(0), Reply::Number(0)]);
+    assert_eq!(flushing.reply(), Some(ok()));
 }
 
 #[test]

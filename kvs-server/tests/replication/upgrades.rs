@@ -10,7 +10,7 @@ use crate::replication::hot_keys::{Commands, server_with_cache};
 use crate::replication::impairments::{Impairment, impair};
 use crate::replication::stores::store_of;
 use crate::support::output;
-use kvs_testing::resp::{self, Client, Reply, bulk, is_error, is_error_with, ok};
+use kvs_testing::resp::{self, Client, Reply, bulk, ok};
 
 /// The server of the release before the previous one.
 fn too_old_program() -> PathBuf {
@@ -98,6 +98,8 @@ fn the_previous_release_reads_changes_and_verifies_the_pages_of_hot_keys() {
     }
 }
 
+const REFUSAL: &str = "BUSY cannot flush now: a member still runs 0.10.0; try again when all members are upgraded";
+
 fn flush(members: &Members, number: usize) -> Reply {
     Client::connect(members.addrs[number]).run("FLUSHALL")
 }
@@ -117,23 +119,30 @@ fn a_group_refuses_flushes_while_a_member_runs_the_previous_release() {
         members.wait_until_connected();
     }
     assert_eq!(members.leader(), old);
-    assert!(is_error(&flush(&members, first), "TRYAGAIN"));
+    let refusal = Reply::Error(REFUSAL.to_owned());
+    assert_eq!(flush(&members, first), refusal);
 
     members.take(old).stop();
     start_with(&mut members, previous_program(), [old]);
     members.wait_until_connected();
     assert_ne!(members.leader(), old);
     for number in 0..MEMBERS {
-        let reply = flush(&members, number);
-        assert!(is_error_with(&reply, &["BUSY", "0.10.0"]), "{reply:?}");
+        assert_eq!(flush(&members, number), refusal, "through member {number}");
         assert_eq!(command(&members, number, &["GET", "key"]), bulk("old"));
     }
 
-    // A member that is down forbids no flush, and catches up when the flush has ended.
+    // A member that is down forbids no flush. If it returns during the sweep, it catches up afterwards.
+    command(&members, first, &["EVAL", "for key = 1, 9000 do redis.call('SET', key, 1) end", "0"]);
     members.take(old).stop();
-    poll("the flush succeeds", || (flush(&members, first) == ok()).then_some(()));
-    command(&members, first, &["SET", "later", "new"]);
-    members.start_one(old);
+    impair(&members, &[Impairment::FsyncMs([300; MEMBERS])]);
+    std::thread::scope(|scope| {
+        scope.spawn(|| poll("the flush succeeds", || (flush(&members, first) == ok()).then_some(())));
+        poll("the flush has begun", || (command(&members, first, &["EXISTS", "1"]) == Reply::Number(0)).then_some(()));
+        members.start_one(old);
+        command(&members, first, &["SET", "later", "new"]);
+        assert_eq!(command(&members, old, &["EXISTS", "1", "9000"]), Reply::Number(0));
+    });
+    impair(&members, &[]);
     members.wait_until_whole();
     assert_eq!(command(&members, old, &["KEYS", "*"]), Reply::Array(vec![bulk("later")]));
 
