@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod erasure;
+mod flushes;
 mod hand_over;
 mod history;
 mod if_empty;
@@ -205,26 +206,6 @@ fn each_write_is_restored_from_a_directory() {
 #[ignore = "needs an S3 server"]
 fn each_write_is_restored_from_a_bucket() {
     Scene::new(Some(S3::start(&[]))).restore_each_write();
-}
-
-#[test]
-fn a_restore_to_a_time_during_a_flush_has_all_keys_or_none() {
-    const KEYS: usize = 4_000;
-    const STEPS: u64 = 4;
-    let scene = Scene::new(None);
-    let server = scene.member("data");
-    let fill = format!("for key = 1, {KEYS} do redis.call('SET', key, 1) end");
-    assert_eq!(server.run(["redis", "EVAL", &fill, "0"]).code, Some(0));
-    let _archiver = scene.archive(&server, "1d");
-
-    let began = time::now();
-    server.succeed("redis FLUSHALL");
-    let took = time::now() + 1 - began;
-    scene.wait_until_archived();
-    let keys_at = |step| scene.restored(&Until::Time(began + took * step / STEPS).to_string()).len();
-    let mut counts: Vec<usize> = (0..=STEPS).map(keys_at).collect();
-    counts.dedup();
-    assert_eq!(counts, [KEYS, 0]);
 }
 
 #[test]

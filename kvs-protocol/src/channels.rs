@@ -12,6 +12,8 @@ pub const KEYSPACE: &[u8] = b"\0kvs/shard/\0keyspace";
 pub const RECEIPTS: &[u8] = b"\0kvs/shard/\0receipts/";
 /// The channel of a stored key whose changes in this entry only remove expired fields, or renew a consumer's idle time.
 pub const UPKEEP: &[u8] = b"\0kvs/shard/\0upkeep";
+/// The channel of a JSON array with the indexes of the operations that remove keys which a flush has hidden.
+pub const SWEPT: &[u8] = b"\0kvs/shard/\0swept";
 /// The start of the channels of notes.
 pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
 /// The channel of a [`Flush`](crate::archive::Flush).

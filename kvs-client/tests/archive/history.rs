@@ -27,7 +27,7 @@ const TYPES: [(&str, &str); 6] = [
 ];
 
 impl Scene {
-    fn history(&self, flags: &str) -> Vec<Line> {
+    pub(super) fn history(&self, flags: &str) -> Vec<Line> {
         let printed = self.succeed(&format!("kvs-server history --json --from TARGET {flags}"));
         printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }

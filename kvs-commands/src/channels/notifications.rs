@@ -213,7 +213,7 @@ impl<'a> Notification<'a> {
             Event::Change { key, held, cause } => match (reported.remove(&key[..]), cause) {
                 (_, Cause::Expiry) => Some(Self { class: b'x', event: "expired", key }),
                 (_, Cause::Flush) => None,
-                (is_reported, Cause::Request) => {
+                (is_reported, Cause::Request | Cause::PrefixFlush) => {
                     (held.is_none() && !is_reported).then_some(Self { class: b'g', event: "del", key })
                 }
             },

@@ -9,4 +9,14 @@ pub enum Cause {
     Expiry,
     /// The key is removed, because its whole database was flushed.
     Flush,
+    /// The key is removed, because its prefix was flushed. Clients learn of that as of a request's removal.
+    PrefixFlush,
+}
+
+impl Cause {
+    /// Whether a flush has hidden the key before this change.
+    #[must_use]
+    pub const fn is_flush(self) -> bool {
+        matches!(self, Self::Flush | Self::PrefixFlush)
+    }
 }

@@ -170,7 +170,7 @@ impl Request {
     pub(crate) fn cause_of(&self, changed: Changed<'_>) -> Cause {
         let Ok(place) = self.ended.binary_search_by_key(&changed.key, |(key, _)| key) else { return Cause::Request };
         match self.ended[place].1 {
-            Cause::Flush if changed.content.is_some() => Cause::Request,
+            cause if cause.is_flush() && changed.content.is_some() => Cause::Request,
             cause => cause,
         }
     }

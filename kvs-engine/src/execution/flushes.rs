@@ -59,9 +59,9 @@ impl Flush {
         self.database.map_or_else(Vec::new, |database| stored_key(database, &self.prefix).into_owned())
     }
 
-    /// The cause of the flush's removals. Like a loop of `DEL`, a removal by prefix is reported key by key.
+    /// The cause of the flush's removals.
     pub(crate) fn cause(&self) -> Cause {
-        if self.prefix.is_empty() { Cause::Flush } else { Cause::Request }
+        if self.prefix.is_empty() { Cause::Flush } else { Cause::PrefixFlush }
     }
 
     pub(crate) fn record_key(&self) -> Vec<u8> {
@@ -73,7 +73,8 @@ impl Flush {
     }
 
     /// The flush in a record; `None` if the key and the value are not a record.
-    pub(crate) fn of_record(key: &[u8], value: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn of_record(key: &[u8], value: &[u8]) -> Option<Self> {
         let flush: Self = serde_json::from_slice(value).ok()?;
         (flush.database.is_none_or(|database| database < DATABASES) && flush.record_key() == key).then_some(flush)
     }
@@ -88,6 +89,12 @@ impl Flush {
 #[must_use]
 pub fn is_record(key: &[u8]) -> bool {
     key.starts_with(RECORDS)
+}
+
+/// Whether a stored key is that of the record of a flush that concerns a database.
+#[must_use]
+pub fn is_record_for(key: &[u8], database: u8) -> bool {
+    [Some(database), None].into_iter().any(|flushed| key == record_key(flushed))
 }
 
 /// All keys that a record can have.

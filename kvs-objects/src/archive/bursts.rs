@@ -75,6 +75,7 @@ impl Bursts {
         let first = match event {
             Event::Written(state) => Some(state),
             Event::Removed | Event::Expired | Event::Evicted => None,
+            Event::Hidden { .. } => return,
             event => return self.add_other(Line { at_ms, event }),
         };
         let change = (word, first.as_ref().map(|state| (state.kind.clone(), state.expires_at_ms.is_some())));
@@ -90,15 +91,17 @@ impl Bursts {
         };
         let new = Timed { at_ms, end_ms: at_ms + 1, burst };
         let series = self.series.entry((change, shard)).or_default();
-        if let Some(last) = series.last_mut() {
-            if last.burst.until_ms == at_ms {
+        // The removals of a flush can follow later changes.
+        let place = series.partition_point(|timed| timed.at_ms <= at_ms);
+        if let Some(last) = series[..place].last_mut() {
+            if last.burst.until_ms >= at_ms {
                 last.join(new);
                 last.end_ms = last.end_ms.max(last.at_ms + last.burst.count.min(MAX_BATCH_MS));
                 return;
             }
             last.end_ms = last.end_ms.min(at_ms);
         }
-        series.push(new);
+        series.insert(place, new);
         self.count += 1;
         if self.count >= 2 * KEPT_BURSTS + self.series.len() {
             self.keep_borders(KEPT_BURSTS);

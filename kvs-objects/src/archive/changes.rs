@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kvs_protocol::shards::Slots;
 use serde::{Deserialize, Serialize};
 
 use super::records::Start;
@@ -47,6 +48,13 @@ pub enum Event {
     Evicted,
     /// A flush of the key's database begins.
     Flush,
+    /// A flush hides keys, whose removals follow. It is never printed.
+    Hidden {
+        /// The start of the keys.
+        prefix: Vec<u8>,
+        /// The slots of the flushed shard.
+        slots: Slots,
+    },
     /// The store has got other data.
     Start {
         /// Where that data comes from.
@@ -171,7 +179,7 @@ impl Line {
     pub fn text(&self, zone: &Zone) -> String {
         let detail = match &self.event {
             Event::Created(state) | Event::Changed(state) | Event::Written(state) => state.text(zone),
-            Event::Removed | Event::Expired | Event::Evicted => String::new(),
+            Event::Removed | Event::Expired | Event::Evicted | Event::Hidden { .. } => String::new(),
             Event::Flush => "a client flushes the database".to_owned(),
             Event::Start { start } => format!("{}, so the key may have changed", start.describe()),
             Event::Gap { until_ms } => format!("the archive has no entries until {}", zone.exact(*until_ms)),
@@ -239,6 +247,7 @@ impl Digest {
             Event::Written(state) => Known::Present(state.clone()),
             Event::Removed | Event::Expired | Event::Evicted => Known::Missing,
             Event::Flush => return Some((event, true)),
+            Event::Hidden { .. } => return None,
             _ => Known::Nothing,
         };
         Some(match (std::mem::replace(&mut self.known, known), event) {

@@ -1,7 +1,9 @@
 //! Defines `Walk`, which reads the entries that can change some keys, across timelines and shards. It needs no base. For
 //! one key, it reads a shard only for the times at which that shard owned the key's slot.
 //!
-//! Invariant: each part of the time range is either read, or reported as a gap or as lying outside of the archive.
+//! Invariants:
+//! * each part of the time range is either read, or reported as a gap or as lying outside of the archive;
+//! * the removal of a flushed key has the time of its flush, however late the log has it.
 
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
@@ -18,8 +20,20 @@ use super::records::Start;
 use super::timeline::{Run, Timeline};
 use crate::location::Location;
 
-/// Returns the time of an entry, or 0 if it has none, and what the entry does to each wanted key.
-pub type Decode<'a> = &'a dyn Fn(&[u8]) -> io::Result<(u64, Vec<(Vec<u8>, Event)>)>;
+/// Returns the time of an entry, or 0 if it has none, and its effects.
+pub type Decode<'a> = &'a dyn Fn(&[u8]) -> io::Result<(u64, Vec<Effect>)>;
+
+/// What an entry does to the wanted keys.
+pub enum Effect {
+    /// It changes a stored key.
+    Change(Vec<u8>, Event),
+    /// It begins a flush of their database, which hides the keys with this prefix.
+    FlushBegun(Vec<u8>),
+    /// It removes a stored key that this flush hides.
+    Swept(Vec<u8>),
+    /// It ends that flush.
+    FlushEnded,
+}
 
 /// Receives each line with its shard, and with its key if it is a change.
 pub type Visit<'a> = &'a mut dyn FnMut(u32, &[u8], Line);
@@ -60,6 +74,34 @@ struct Position {
     follows_hole: bool,
     /// The start that precedes the next entry.
     start: Option<Start>,
+}
+
+/// The circumstances of an entry.
+struct Entry<'a> {
+    /// `None` if its time is not searched.
+    at_ms: Option<u64>,
+    timeline: &'a Timeline,
+    index: u64,
+}
+
+impl Entry<'_> {
+    /// The line of an effect, with its key. Keeps the time of the running flush in `flushed_ms`.
+    fn line_of(&self, effect: Effect, flushed_ms: &mut Option<u64>) -> Option<(Vec<u8>, Line)> {
+        let (key, at_ms, event) = match effect {
+            Effect::Change(key, event) => (key, self.at_ms, event),
+            Effect::Swept(key) => (key, *flushed_ms, Event::Removed),
+            Effect::FlushBegun(prefix) => {
+                *flushed_ms = self.at_ms;
+                let slots = self.timeline.slots_at(self.index).cloned().unwrap_or_else(Slots::all);
+                (Vec::new(), self.at_ms, Event::Hidden { prefix, slots })
+            }
+            Effect::FlushEnded => {
+                *flushed_ms = None;
+                return None;
+            }
+        };
+        Some((key, Line { at_ms: at_ms?, event }))
+    }
 }
 
 impl Walk<'_> {
@@ -156,20 +198,24 @@ impl Walk<'_> {
         // After a step of the clock, an earlier time of the wall clock can follow a later one.
         let end = self.times.end().saturating_add(timeline.leads.iter().map(|lead| lead.lead_ms).max().unwrap_or(0));
         let flushes = self.flushes(timeline);
+        // The time of the running flush, if that time is searched.
+        let mut flushed_ms = None;
         while let Some(name) = next.filter(|name| name.first <= entries.last) {
             let (mut index, mut latest) = (name.first.max(entries.first).saturating_sub(1), 0);
             let read = read_log(&directory, (index, name.at, timeline.lead_at(index)), |lines| {
                 for line in lines {
-                    let (at, events) = (self.decode)(line)?;
+                    let (at, effects) = (self.decode)(line)?;
                     (index, latest) = (index + 1, at.max(latest));
                     let at_ms = timeline.wall_time(index, latest);
-                    if at > 0 && self.advance(position, at_ms, visit) {
-                        let flush = flushes.binary_search(&index).ok().map(|_| (Vec::new(), Event::Flush));
-                        for (key, event) in events.into_iter().chain(flush) {
-                            visit(position.shard, &key, Line { at_ms, event });
+                    let is_searched = at > 0 && self.advance(position, at_ms, visit);
+                    let mark = flushes.binary_search(&index).ok().map(|_| Effect::Change(Vec::new(), Event::Flush));
+                    let entry = Entry { at_ms: is_searched.then_some(at_ms), timeline, index };
+                    for effect in effects.into_iter().chain(mark) {
+                        if let Some((key, line)) = entry.line_of(effect, &mut flushed_ms) {
+                            visit(position.shard, &key, line);
                         }
                     }
-                    if index >= entries.last || latest > end {
+                    if index >= entries.last || latest > end && flushed_ms.is_none() {
                         return Ok(false);
                     }
                 }

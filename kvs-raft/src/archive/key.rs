@@ -11,8 +11,9 @@ use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::collection::List;
 use kvs_engine::database::is_internal;
 use kvs_engine::expired_fields::ENDED_HASH_CHANNEL;
+use kvs_engine::flushes::{Flush, is_record};
 use kvs_engine::{Draft, Held, Kind, Limits, OpenString, text};
-use kvs_protocol::channels::UPKEEP;
+use kvs_protocol::channels::{SWEPT, UPKEEP};
 
 use super::page::Line;
 use crate::storage::element::Element;
@@ -21,6 +22,9 @@ use crate::storage::element::Element;
 const BEFORE_TIME: &str = r#""write":{"at":"#;
 /// The start of a key in base64, whose text does not show its prefix.
 const BINARY_KEY: &str = r#""key":{"#;
+
+/// A part of the key of a flush's record.
+const FLUSH_RECORD: &str = "kvs/page/own/flush/";
 
 /// Changes with their stored keys.
 type KeyChanges = Vec<(Vec<u8>, KeyChange)>;
@@ -39,6 +43,12 @@ pub enum KeyChange {
     Expired,
     /// Removes it from the cache.
     Evicted,
+    /// Removes it, because an earlier flush has hidden it.
+    Swept,
+    /// Stores the record of this flush, which may concern any keys.
+    FlushBegun(Flush),
+    /// Removes the record of a flush.
+    FlushEnded,
 }
 
 /// Finds the changes of one key, or of the keys with a prefix.
@@ -83,16 +93,10 @@ impl KeyFilter {
         Self { start_bytes, ..self }
     }
 
-    /// Returns the time of an entry, or 0 if it has none, and its changes of the key.
+    /// Returns the time of an entry, or 0 if it has none, and its changes of the wanted keys and of the records of flushes.
     ///
     /// # Errors
     /// `InvalidData` if the line is not an entry.
-    pub fn read(&self, line: &[u8]) -> io::Result<(u64, Vec<KeyChange>)> {
-        let (at, changes) = self.read_with_keys(line)?;
-        Ok((at, changes.into_iter().map(|(_, change)| change).collect()))
-    }
-
-    /// Like [`read`](Self::read), with the stored key of each change.
     pub fn read_with_keys(&self, line: &[u8]) -> io::Result<(u64, KeyChanges)> {
         // The error of a parser may quote a value.
         let cause = "an entry can't be decoded; use a server that is as new as the store";
@@ -103,7 +107,7 @@ impl KeyFilter {
     }
 
     fn may_match(&self, text: &str) -> bool {
-        text.contains(&self.encoded) || self.is_prefix && text.contains(BINARY_KEY)
+        text.contains(&self.encoded) || self.is_prefix && text.contains(BINARY_KEY) || text.contains(FLUSH_RECORD)
     }
 
     fn matches(&self, key: &[u8]) -> bool {
@@ -122,19 +126,29 @@ impl KeyFilter {
         let upkeep = batch.messages.iter().filter(|it| self.skips_upkeep && it.channel == UPKEEP);
         let skipped = BTreeSet::from_iter(upkeep.map(|it| &it.payload[..]));
 
+        let swept = batch.messages.iter().find(|it| it.channel == SWEPT);
+        let swept: Vec<usize> = swept.map_or(Some(Vec::new()), |it| serde_json::from_slice(&it.payload).ok())?;
         let pages = LazyCell::new(|| internal_changes(batch.operations.iter().map(|text| text.get())));
 
         for (index, text) in batch.operations.iter().enumerate().filter(|(_, it)| self.may_match(it.get())) {
             let element: Element = serde_json::from_str(text.get()).ok()?;
-            let change = Some(element).filter(|element| !element.is_silent()).and_then(Element::into_change);
-            let is_wanted = |key: &[u8]| self.matches(key) && !skipped.contains(key);
-            let Some((key, held)) = change.filter(|(key, _)| is_wanted(key)) else { continue };
+            let is_silent = element.is_silent();
+            let Some((key, held)) = element.into_change() else { continue };
+            if is_record(&key) {
+                let flush = held.and_then(|record| Flush::of_record(&key, &record.value));
+                changes.push((key, flush.map_or(KeyChange::FlushEnded, KeyChange::FlushBegun)));
+                continue;
+            }
+            if is_silent || !self.matches(&key) || skipped.contains(&key[..]) {
+                continue;
+            }
             let has_expired = batch.expired.binary_search(&index).is_ok();
             if has_expired {
                 changes.push((key.clone(), KeyChange::Expired));
             }
             let change = match held.filter(|held| held.expires_at.is_none_or(|at| at > batch.at)) {
                 None if has_expired => continue,
+                None if swept.binary_search(&index).is_ok() => KeyChange::Swept,
                 None if is_reported(EVICTED_CHANNEL, &key) => KeyChange::Evicted,
                 None if is_reported(ENDED_HASH_CHANNEL, &key) => KeyChange::Expired,
                 None => KeyChange::Removed,

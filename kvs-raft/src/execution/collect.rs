@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use kvs_engine::database::is_internal;
 use kvs_engine::feed::{Cause, Event};
 use kvs_engine::{Content, ContentChange, Operation};
+use kvs_protocol::channels::SWEPT;
 
 use crate::base::keys::POSITION_KEY;
 use crate::storage::element::Element;
@@ -52,14 +53,20 @@ pub(crate) fn batch_of(
 ) -> Batch<Element> {
     let position = reads_position.then(|| Element::Operation(Operation::Get { key: POSITION_KEY.to_vec() }));
     let (mut operations, mut expired, mut messages) = (Vec::from_iter(position), Vec::new(), Vec::new());
+    let mut swept = Vec::new();
     for event in events {
         match event {
             Event::Change { key, held, cause } => {
+                swept.extend(cause.is_flush().then_some(operations.len()));
                 expired.extend((cause == Cause::Expiry).then_some(operations.len()));
                 operations.push(Element::of(key, held));
             }
             Event::Message { channel, payload } => messages.push(Message { after: operations.len(), channel, payload }),
         }
+    }
+    if !swept.is_empty() {
+        let payload = serde_json::to_vec(&swept).expect("numbers can be written as JSON");
+        messages.push(Message { after: operations.len(), channel: SWEPT.to_vec(), payload });
     }
     let internal = changes.all().iter().filter(|(key, _)| is_internal(key));
     operations.extend(internal.map(|(key, content)| Element::of(key.clone(), content.clone().map(Content::into_held))));

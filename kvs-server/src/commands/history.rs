@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use clap::Parser;
 use kvs_engine::backup::is_of_group;
 use kvs_engine::database::{DATABASES, split, stored_key};
+use kvs_engine::flushes::{is_record, is_record_for};
 use kvs_engine::{Held, Kind};
 use kvs_objects::archive::Catalogue;
 use kvs_objects::archive::bursts::Bursts;
@@ -19,7 +20,7 @@ use kvs_objects::archive::changes::{Digest, Event, Line, State};
 use kvs_objects::archive::hints::Hints;
 use kvs_objects::archive::later::{LaterWrites, Query};
 use kvs_objects::archive::time::{self, Zone};
-use kvs_objects::archive::walk::{Visit, Walk};
+use kvs_objects::archive::walk::{Effect, Visit, Walk};
 use kvs_objects::origin::Wanted;
 use kvs_objects::selection::Pattern;
 use kvs_protocol::shards::slot_of;
@@ -131,8 +132,12 @@ impl History {
             let filter = filter.with_starts(if self.values { MAX_VALUE_BYTES } else { 0 });
             let decode = &|line: &[u8]| {
                 let (at, changes) = filter.read_with_keys(line)?;
-                let wanted = changes.into_iter().filter(|(key, _)| is_wanted(split(key).0) && !is_of_group(key));
-                Ok((at, wanted.map(|(key, change)| (key, self.event_of(change))).collect()))
+                let concerns = |key: &[u8]| match is_record(key) {
+                    true => is_record_for(key, self.db),
+                    false => is_wanted(split(key).0) && !is_of_group(key),
+                };
+                let wanted = changes.into_iter().filter(|(key, _)| concerns(key));
+                Ok((at, wanted.map(|(key, change)| self.effect_of(key, change)).collect()))
             };
             Walk { target, database: self.db, slot, times: times.clone(), decode }
                 .run(&catalogue, visit)
@@ -177,8 +182,8 @@ impl History {
         Ok(Pattern { start: start.ok_or_else(invalid)?, is_prefix: self.prefix.is_some() })
     }
 
-    fn event_of(&self, change: KeyChange) -> Event {
-        match change {
+    fn effect_of(&self, key: Vec<u8>, change: KeyChange) -> Effect {
+        let event = match change {
             KeyChange::Stored(Held { kind, value, expires_at, .. }, size) => {
                 let start = || value[..value.len().min(MAX_VALUE_BYTES)].escape_ascii().to_string();
                 // The entry that changes a part of a paged string, or its expiry, may have only its length.
@@ -189,7 +194,11 @@ impl History {
             KeyChange::Removed => Event::Removed,
             KeyChange::Expired => Event::Expired,
             KeyChange::Evicted => Event::Evicted,
-        }
+            KeyChange::Swept => return Effect::Swept(key),
+            KeyChange::FlushBegun(flush) => return Effect::FlushBegun(flush.prefix),
+            KeyChange::FlushEnded => return Effect::FlushEnded,
+        };
+        Effect::Change(key, event)
     }
 }
 

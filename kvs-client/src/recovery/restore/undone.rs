@@ -122,11 +122,12 @@ impl KeyRestore<'_> {
     }
 
     fn select_and_count(&self, old: &mut OldKeys, mut later: LaterWrites) -> Result<Undone, Error> {
-        let (zone, changed, end_ms) = (Zone::local(), later.keys(), self.flags.changed_until);
-        let (mut keys, mut writes, mut named) = (0, 0, Vec::new());
+        let (zone, end_ms) = (Zone::local(), self.flags.changed_until);
+        let (mut changed_old_keys, mut keys, mut writes, mut named) = (0, 0, 0, Vec::new());
         let mut left_alone = LeftAlone::default();
         old.retain(|key| {
             let found = later.take(key);
+            changed_old_keys += u64::from(found.is_some());
             if let Some(own @ 1..) = found {
                 keys += 1;
                 writes += own;
@@ -142,12 +143,12 @@ impl KeyRestore<'_> {
         })?;
         let mut lines = Vec::new();
         if let Some(end) = end_ms.map(|end_ms| zone.exact(end_ms)) {
-            let mut line = format!("{} changed until {end}", counted(changed, "selected key"));
+            let mut line = format!("{} changed until {end}", counted(changed_old_keys + later.keys(), "selected key"));
             line.extend(
                 (later.keys() > 0)
                     .then(|| format!("; {} of them are new or expired, and stay as they are", later.keys())),
             );
-            if later.keys() == changed {
+            if changed_old_keys == 0 {
                 return Err(Error::Condition(format!("nothing was restored: {line}; `history` lists the changes")));
             }
             lines.push(format!("only: {line}"));
