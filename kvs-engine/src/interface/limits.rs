@@ -40,7 +40,7 @@ pub(crate) const MAX_PAGE_RECORDS: usize = 20_000;
 
 /// The maximum number of keys that `clear` removes in one batch. A batch of this size blocks other requests for a few
 /// milliseconds, while it holds the locks of its keys.
-pub const CLEAR_BATCH_KEYS: usize = 1_000;
+pub const CLEAR_BATCH_KEYS: usize = 500;
 
 /// A program can list the keys of a database of at most this many keys, because all other writes wait meanwhile.
 pub(crate) const MAX_LISTED_KEYS: usize = 250_000;

@@ -175,8 +175,8 @@ fn begin_slow_flush(members: &Members, member: usize) -> Client {
     let [mut flushing, mut client] = [(); 2].map(|()| Client::connect(members.addrs[member]));
     fill(&mut client);
 
-    // Each of the sweep's eleven steps then takes some of these fsyncs.
-    impair(members, &[Impairment::FsyncMs([200; MEMBERS])]);
+    // Each of the sweep's steps then takes some of these fsyncs.
+    impair(members, &[Impairment::FsyncMs([100; MEMBERS])]);
     flushing.send(resp::command(&["FLUSHDB"]));
     until("the flush has begun", || (client.run("EXISTS old:0") == Reply::Number(0)).then_some(()));
     flushing
