@@ -41,7 +41,9 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
     let milliseconds = begin.elapsed().as_secs_f64() * 1e3;
     let (Survey { mut info, mut outages, warnings }, place) = (survey(session).await?, session.place());
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
-    if outages.is_empty() && info.get("store", "keys").is_some() {
+    // A count would wait for the end of a flush.
+    let is_flushing = info.get("store", "flushing").is_some();
+    if outages.is_empty() && info.get("store", "keys").is_some() && !is_flushing {
         match keys_by_database(session).await {
             // A token may lack the right to count.
             Err(Error::Refused { error, .. }) if error.code == ErrorCode::Forbidden => {}
@@ -60,6 +62,7 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
         "not ready"
     };
     let mut text = format!("{verdict}: {place} answers in {milliseconds:.1} ms{}", describe(&info));
+    text.extend(is_flushing.then_some("\nflush: its keys are gone, but are counted until they have been removed"));
     text.extend(warnings.iter().map(|warning| format!("\nwarning: {}", escape::line(warning))));
     let mut report = json!({"ok": is_ok, "place": place, "milliseconds": milliseconds, "info": info});
     if !warnings.is_empty() {

@@ -187,14 +187,22 @@ impl Stats {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let store = self.data_dir.open(Mode::Read, Some("status"))?;
         let mut stats = store.stats();
-        let is_stored = |key: &&[u8]| store.value_bytes_at_most(key) > 0;
-        stats.keys =
-            stats.keys.saturating_sub(GROUP_KEYS.into_iter().chain([SHARD_KEY]).filter(is_stored).count() as u64);
+        stats.keys = count_keys(&*store)?;
         let figures = stats.figures();
         store.close()?;
         let lines: Vec<String> = figures.iter().map(|(name, figure)| format!("{name}: {figure}")).collect();
         succeed(out, &if self.json { to_json(&figures) } else { lines.join("\n") })
     }
+}
+
+/// The number of the keys that clients would see.
+fn count_keys(store: &dyn Backend) -> Result<u64, ServerError> {
+    if store.flushes().is_running_in(None) {
+        let scan = kvs_engine::Scan { values: false, ..Default::default() };
+        return kvs_engine::dump::for_each_line(store, scan, &|key| !is_of_group(key), u64::MAX, &mut |_| Ok(()));
+    }
+    let is_stored = |key: &&[u8]| store.value_bytes_at_most(key) > 0;
+    Ok(store.stats().keys.saturating_sub(GROUP_KEYS.into_iter().chain([SHARD_KEY]).filter(is_stored).count() as u64))
 }
 
 /// See [`Command::Flush`](super::Command::Flush).

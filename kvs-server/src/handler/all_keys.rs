@@ -253,5 +253,5 @@ impl AllKeys {
 }
 
 fn flush_is_running() -> WireError {
-    WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later")
+    WireError::new(ErrorCode::Busy, "an earlier flush is still removing its keys; try again later")
 }

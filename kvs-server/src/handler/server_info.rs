@@ -62,7 +62,8 @@ impl ServerInfo {
                 "server" => self.server_section(),
                 "store" => {
                     let missing = (self.has_missing_files)().then(|| ("missingFiles".to_owned(), true.into()));
-                    Value::Object(store.stats().figures().into_iter().chain(missing).collect())
+                    let flushing = store.flushes().is_running_in(None).then(|| ("flushing".to_owned(), true.into()));
+                    Value::Object(store.stats().figures().into_iter().chain(missing).chain(flushing).collect())
                 }
                 "slowlog" => slow_log.section(),
                 "load" => load_section(&self.metrics, self.threads),
