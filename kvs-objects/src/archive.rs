@@ -8,6 +8,7 @@
 //! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
 //! archive/shard-0-GROUP/END                         another timeline has taken over, or a standby may
 //! archive/shard-0-GROUP/OUTCOME                     the standby has taken over, or a restore has cancelled that
+//! archive/shard-0-GROUP/WINNER                      the id of the standby that may take over
 //! archive/shard-0-GROUP/STANDBY.NAME                a standby has followed the timeline, and may write
 //! archive/shard-0-GROUP/PROBE.NAME.ID               a hand-over asks that standby whether it can take over
 //! archive/shard-0-GROUP/RESPONSE.NAME.ID            the standby can

@@ -25,6 +25,7 @@ pub(crate) mod set_aside;
 mod small_file;
 #[cfg(feature = "replication")]
 mod standby;
+mod standby_id;
 pub(crate) mod standby_status;
 mod swap;
 pub(crate) mod volume;

@@ -368,16 +368,25 @@ fn a_hand_over_says_that_it_waits_for_a_dead_archiver() {
 }
 
 #[test]
-fn a_second_standby_with_the_same_name_warns_of_the_first() {
+fn only_one_of_two_standbys_with_the_same_name_takes_over() {
     let scene = Scene::new(None);
     let east = scene.member("east");
     let _archiver = archive(&scene, &east);
     seal(&east, "west");
     east.succeed("hand-over --to west");
-    for (directory, warns) in [("west", false), ("wset", true)] {
-        let outcome = scene.run(&format!("kvs-server restore --from TARGET --standby west --data-dir {directory}"));
-        assert_eq!((outcome.code, outcome.errors.contains("has already taken over")), (Some(0), warns), "{outcome:?}");
+    let take_over =
+        |directory| scene.run(&format!("kvs-server restore --from TARGET --standby west --data-dir {directory}"));
+    assert_eq!(take_over("west").code, Some(0));
+    for _ in 0..2 {
+        let second = take_over("wset");
+        assert!(second.code == Some(1) && second.errors.contains("another standby with the name west"), "{second:?}");
+        assert!(!scene.path("wset/MANIFEST").exists());
     }
+
+    // The winner has crashed after its decision, and has only its id.
+    fs::create_dir(scene.path("crashed")).unwrap();
+    fs::copy(scene.path("west/standby.json"), scene.path("crashed/standby.json")).unwrap();
+    assert_eq!(take_over("crashed").code, Some(0));
 }
 
 #[test]

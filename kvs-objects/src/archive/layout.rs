@@ -134,6 +134,12 @@ impl Directory {
         self.location.join("OUTCOME")
     }
 
+    /// The object that decides between standbys of one name.
+    #[must_use]
+    pub fn winner(&self) -> Location {
+        self.location.join("WINNER")
+    }
+
     /// The object with which a standby of 0.6.0 tests its right to write.
     #[must_use]
     pub fn standby(&self) -> Location {

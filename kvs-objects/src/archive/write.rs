@@ -64,6 +64,15 @@ impl Directory {
         write_once(&self.outcome(), &outcome)
     }
 
+    /// Returns whether the standby with this id is the only one that may take over. A repeated call gives the same result.
+    pub fn claim(&self, id: u64) -> io::Result<bool> {
+        // A standby of 0.10.0 writes only the outcome.
+        if self.read_outcome()? == Some(Outcome::Taken) {
+            return Ok(read_json(&self.winner())? == Some(id));
+        }
+        Ok(write_once(&self.winner(), &id)? == id)
+    }
+
     /// Fails if this process could not [`decide`](Self::decide).
     pub fn check_writable(&self) -> io::Result<()> {
         put(&self.standby(), Vec::new())

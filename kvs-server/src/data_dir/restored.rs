@@ -48,6 +48,7 @@ use super::choice::{self, Choice};
 use super::identity::{IDENTITY_NAME, Identity};
 use super::replay::Replayed;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
+use super::standby_id;
 use super::standby_status::StandbyStatus;
 use super::{DataDir, checksums, download, other_writer};
 use crate::digest::digest;
@@ -219,8 +220,14 @@ impl RestoreRequest<'_> {
         let (restored, replayed) = match (&choice.part, &choice.log) {
             #[cfg(feature = "replication")]
             _ if let Some((name, status)) = self.standby => {
-                let follower =
-                    super::standby::Follower { name, target: self.from, store: self.wanted(), scratch, status };
+                let follower = super::standby::Follower {
+                    data: self.to,
+                    name,
+                    target: self.from,
+                    store: self.wanted(),
+                    scratch,
+                    status,
+                };
                 let (chosen, totals) = follower.run()?;
                 *choice = chosen;
                 (Some(totals), None)
@@ -291,7 +298,8 @@ impl RestoreRequest<'_> {
     /// restore.
     fn check_target(&self) -> Result<(), ServerError> {
         let names = if_exists(names_in(self.to)).map_err(failed("cannot list", self.to))?.unwrap_or_default();
-        let known = [LOCK_NAME, LOST_AND_FOUND_NAME, SCRATCH_NAME, other_writer::NAME];
+        let known =
+            [LOCK_NAME, LOST_AND_FOUND_NAME, SCRATCH_NAME, other_writer::NAME, standby_id::NAME, standby_id::NEW_NAME];
         let is_foreign = |name: &&OsString| !known.iter().any(|known| name == known);
         names.iter().find(is_foreign).map_or(Ok(()), |name| Err(self.not_empty(name)))
     }

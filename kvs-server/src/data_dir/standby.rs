@@ -1,9 +1,9 @@
-//! Defines `Follower`, which replays an archive as it grows, until the store is handed over to this standby. It keeps no
-//! state: after a restart, a gap or a new timeline, it begins again from the newest base.
+//! Defines `Follower`, which replays an archive as it grows, until the store is handed over to this standby. It keeps only
+//! its id: after a restart, a gap or a new timeline, it begins again from the newest base.
 //!
 //! Invariants:
 //! * It finishes only if the `END` of the newest timeline has its name, only at the entry that this `END` names, and
-//!   only after it has decided the `OUTCOME`.
+//!   only after it has become the `WINNER`, and has decided the `OUTCOME`.
 //! * It responds to a probe only after it has applied all entries that were archived before the probe, and only if
 //!   its cluster has room for the other members.
 //! * If the store has started empty or with other data, it keeps the former data.
@@ -24,6 +24,7 @@ use kvs_raft::Replay;
 use super::choice::{self, Choice};
 use super::replay::Log;
 use super::small_file::failed;
+use super::standby_id;
 use super::standby_status::StandbyStatus;
 use crate::error::ServerError;
 
@@ -40,6 +41,8 @@ pub(super) struct Follower<'a> {
     pub(super) name: Successor,
     pub(super) target: &'a Location,
     pub(super) store: Wanted<'a>,
+    /// The data directory, which keeps the id of this standby.
+    pub(super) data: &'a Path,
     /// The directory to fill.
     pub(super) scratch: &'a Path,
     pub(super) status: &'a StandbyStatus,
@@ -114,14 +117,16 @@ impl Follower<'_> {
         Err(ServerError::Configuration(obstacle))
     }
 
-    /// Returns `false` if a restore of the sealed store was first.
+    /// Returns `false` if a restore of the sealed store was first. Fails for good if another standby was.
     fn take_over(&self, timeline: &Directory) -> Result<bool, ServerError> {
-        // This standby may have crashed after its decision, so an earlier one is only worth a warning.
-        if matches!(timeline.read_outcome(), Ok(Some(Outcome::Taken))) {
-            self.print(
-                "warning: a standby with this name has already taken over; if its data still exists, start only that \
-                 store, because both would accept writes",
+        let id = standby_id::establish(self.data).map_err(failed("cannot write into", self.data))?;
+        if !timeline.claim(id).map_err(failed("cannot write", &timeline.winner().shown()))? {
+            let reason = format!(
+                "can't take over, because another standby with the name {} has done that; use that store. If its data \
+                 is lost, restore the archive with --until latest, or on Kubernetes with bootstrap.until",
+                self.name
             );
+            return Err(kvs_engine::Error::WrongFolder { folder: self.data.to_owned(), reason }.into());
         }
         let outcome = timeline.decide(Outcome::Taken).map_err(failed("cannot write", &timeline.outcome().shown()))?;
         Ok(outcome == Outcome::Taken)
