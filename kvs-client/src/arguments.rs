@@ -27,7 +27,9 @@ use kvs_protocol::version::long_version;
 use crate::error::{EXIT_CODES, Error};
 use crate::output::Output;
 
-pub(crate) use commands::{ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, Command, ForfeitFlags, HandOverFlags};
+pub(crate) use commands::{
+    AdoptShardsFlags, ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, Command, ForfeitFlags, HandOverFlags,
+};
 pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;

@@ -48,7 +48,7 @@ use error::Error;
 use input::Input;
 use output::Output;
 use recovery::{archive, backup, history, restore};
-use shell::{bench, command, compact, forfeit, manual, prompt};
+use shell::{adopt_shards, bench, command, compact, forfeit, manual, prompt};
 use transfer::{export, import};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
@@ -120,6 +120,7 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
             None => archive::hand_over::planned(&mut *session()?, flags.to, flags.wait, flags.yes, output).await,
         },
         Command::Compact => compact::run(&mut session()?, output).await,
+        Command::AdoptShards(flags) => adopt_shards::run(&mut *session()?, &flags, output).await,
         Command::Forfeit(flags) => forfeit::run(&mut *session()?, &flags, output).await,
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,

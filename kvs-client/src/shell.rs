@@ -1,5 +1,6 @@
 //! The commands for keys and for the state of a server, on the command line and at the prompt.
 
+pub(crate) mod adopt_shards;
 pub(crate) mod bench;
 pub(crate) mod command;
 pub(crate) mod compact;

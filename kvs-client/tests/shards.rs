@@ -222,3 +222,23 @@ fn a_lost_shard_serves_its_slots_again_after_a_forfeit() {
     let exported = first.run(["export"]);
     assert_eq!(exported.text(), "{\"key\":\"b\",\"value\":\"kept\"}\n{\"key\":\"a\",\"value\":\"new\"}\n");
 }
+
+#[test]
+fn a_shard_0_at_new_addresses_gets_the_other_shards_only_by_a_command() {
+    let (here, mut store) = (tempdir().unwrap(), Shards::new(2));
+    let mut servers = store.start_all(here.path(), "shard-");
+    ["set b 0", "set a 1"].iter().for_each(|line| drop(servers[0].succeed(line)));
+    servers.remove(0).kill();
+    store.move_shard(0);
+    let (moved, second) = (store.start(0, &here.path().join("shard-0")), &servers[0]);
+
+    let status = || moved.run(["--timeout", "1", "status"]);
+    until_slowly("the status names the command", || format!("{:?}", status()).contains("adopt-shards").then_some(()));
+    second.run(["adopt-shards", "--yes"]).assert_fails_naming(2, &["not shard 0"]);
+    moved.run(["adopt-shards"]).assert_fails_naming(2, &["--yes"]);
+
+    moved.succeed("adopt-shards --yes");
+    until_slowly("the second shard sends clients to the new address", || {
+        (second.run(["--timeout", "1", "get", "b"]).text() == "0\n").then_some(())
+    });
+}

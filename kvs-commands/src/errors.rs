@@ -29,6 +29,7 @@ const fn refusal_of(error: &Error) -> Option<Refusal> {
         Error::WrongType => Refusal::WrongType,
         Error::TooLarge { what: Measure::Batch, .. } => Refusal::TooManyChanges,
         Error::TooManyFiles => Refusal::TooManyFiles,
+        Error::MissingFiles => Refusal::MissingFiles,
         _ => return None,
     })
 }
@@ -47,7 +48,7 @@ fn code_of(error: &Error) -> ErrorCode {
         | Error::CrossSlot
         | Error::ReadOnly { .. } => ErrorCode::WrongValue,
         Error::NotSupported { .. } => ErrorCode::NotSupported,
-        Error::NoSpace => ErrorCode::NoSpace,
+        Error::NoSpace | Error::MissingFiles => ErrorCode::NoSpace,
         Error::TooManyFiles | Error::FlushLater { .. } => ErrorCode::Busy,
         Error::NoLeader | Error::Overtaken => ErrorCode::NoLeader,
         Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
@@ -79,6 +80,7 @@ mod tests {
             (Error::ReadOnly { reason: "moved".into() }, Some(Refusal::ReadOnly)),
             (Error::WrongType, Some(Refusal::WrongType)),
             (Error::TooManyFiles, Some(Refusal::TooManyFiles)),
+            (Error::MissingFiles, Some(Refusal::MissingFiles)),
             (too_large(Measure::Batch), Some(Refusal::TooManyChanges)),
             (too_large(Measure::Value), None),
         ] {

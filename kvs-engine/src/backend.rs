@@ -160,6 +160,9 @@ pub trait Backend: KvsEngine {
     /// [`Error::Poisoned`].
     fn missing_files(&self) -> Result<Vec<PathBuf>>;
 
+    /// Says whether files are [missing](Self::missing_files). While they are, writes fail with [`Error::MissingFiles`].
+    fn set_files_missing(&self, are_missing: bool);
+
     // Hints.
 
     /// Whether [`queue`](Self::queue) returns before the request has run.

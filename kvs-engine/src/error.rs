@@ -102,6 +102,10 @@ pub enum Error {
     #[error("too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)")]
     TooManyFiles,
 
+    /// Another program has removed, replaced or truncated files of the store. Reads and backups continue.
+    #[error("data files are missing, so a write would be lost: back up the store now, and restore that backup")]
+    MissingFiles,
+
     /// The directory does not belong to this engine. The caller must choose the right engine or another directory.
     #[error("{} {reason}", folder.display())]
     WrongFolder {

@@ -321,4 +321,6 @@ impl Backend for MemoryEngine {
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         Ok(Vec::new())
     }
+
+    fn set_files_missing(&self, _are_missing: bool) {}
 }

@@ -326,6 +326,10 @@ impl Backend for SledEngine {
         // While the store is open, no other process can open the directory.
         inner.while_open(|_| Ok(missing.collect()))
     }
+
+    fn set_files_missing(&self, are_missing: bool) {
+        self.inner.database().iter().for_each(|database| database.lacks_files.store(are_missing, Ordering::Relaxed));
+    }
 }
 
 impl std::fmt::Debug for SledEngine {

@@ -26,6 +26,8 @@ pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
 pub const LEAD_NOTE: &[u8] = b"\0kvs/shard/\0note/lead";
 /// The channel of the request `forfeit`.
 pub const FORFEIT_NOTE: &[u8] = b"\0kvs/shard/\0note/forfeit";
+/// The channel of the command `adopt-shards`.
+pub const ADOPTION_NOTE: &[u8] = b"\0kvs/shard/\0note/adopt-shards";
 /// The channel on which a member asks its leader for a seal. An older leader logs this note, which has no effect.
 pub const SEAL_REQUEST: &[u8] = b"\0kvs/shard/\0note/seal-request";
 /// The channel of the [`Successor`](crate::hand_over::Successor) in the entry that seals a store.

@@ -34,6 +34,8 @@ pub enum Refusal {
     TooManyFiles,
     /// The fields `keys`, `channels` or `commands` of the token forbid the request.
     Rule,
+    /// Files of the store are missing. The engine writes this message.
+    MissingFiles,
 }
 
 impl Refusal {
@@ -75,6 +77,7 @@ impl Refusal {
             Self::TooManyChanges => "batch of ",
             Self::TooManyFiles => "too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)",
             Self::Rule => "this token has no permissions ",
+            Self::MissingFiles => "data files are missing",
         }
     }
 }
@@ -99,6 +102,7 @@ mod tests {
         "batch of 3 bytes is larger than the limit of 2 bytes",
         "too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)",
         "this token has no permissions to run the 'keys' command",
+        "data files are missing, so a write would be lost: back up the store now, and restore that backup",
     ];
 
     #[test]

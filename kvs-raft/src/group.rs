@@ -1,6 +1,7 @@
 //! Manages the group: its founding, its membership, its elections, and the repair of a member. Also reports its state.
 
-mod clocks;
+pub(crate) mod clocks;
+pub(crate) mod copied;
 pub(crate) mod damage;
 pub(crate) mod election;
 pub(crate) mod founding;
@@ -9,6 +10,7 @@ pub(crate) mod health;
 pub(crate) mod log_compaction;
 pub(crate) mod log_erasure;
 pub(crate) mod membership;
+pub(crate) mod missing_files;
 pub(crate) mod rebuild;
 pub(crate) mod recover;
 pub(crate) mod repair;

@@ -49,9 +49,9 @@ pub struct Group {
     /// first secret, and accepts any of the secrets from other members. Without a secret, every client that can reach
     /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
-    /// Whether the group was founded earlier, and so should have data. If this is set and all members are empty, the
-    /// first member in `members` reports an error instead of creating an empty store.
-    pub is_founded: bool,
+    /// If the group is known to have had data: what a user must do to start empty. If there is a step and all members
+    /// are empty, the first member in `members` reports an error instead of creating an empty store.
+    pub reset_steps: Vec<String>,
 }
 
 /// The open files and the listener of a member that has not yet joined its group.
@@ -76,7 +76,7 @@ impl Member {
         domain: Option<String>,
         shard: ShardSettings,
     ) -> Result<Self> {
-        let Group { members, own: address, secrets, is_founded } = group;
+        let Group { members, own: address, secrets, reset_steps } = group;
         let raft = directory.join(DIRECTORY);
         let security = Security::new(&secrets, &shard.secrets).map_err(failed("securing", &raft))?;
         let ownership = Arc::new(Ownership::new(shard.number, shard.wanted));
@@ -85,7 +85,7 @@ impl Member {
             address,
             security,
             members,
-            is_founded,
+            reset_steps,
             domain,
             timing,
             clock,

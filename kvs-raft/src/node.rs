@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -65,6 +65,8 @@ pub(crate) struct Node {
     pub(crate) problem: Mutex<Option<String>>,
     /// Set from the founding of a group whose data has not served clients, until other members vote.
     pub(crate) founding: Mark,
+    /// Whether so many other members lack files that the rest is no majority.
+    pub(crate) majority_lacks_files: AtomicBool,
     /// See [`Hello::scrubbed_for`].
     pub(crate) scrubbed_for: Mutex<Vec<u64>>,
 }
@@ -121,6 +123,7 @@ impl Node {
             rounds_time: Mutex::default(),
             problem: Mutex::default(),
             founding,
+            majority_lacks_files: AtomicBool::new(false),
             scrubbed_for: Mutex::default(),
         }))
     }
@@ -134,6 +137,11 @@ impl Node {
         self.founding.is_set()
             && self.own.members.len() > 1
             && self.raft.metrics().borrow_watched().membership_config.membership().voter_ids().count() == 1
+    }
+
+    /// Whether a write that this leader commits could be missing from a majority after their next start.
+    pub(crate) fn would_lose_writes(&self) -> bool {
+        self.local().lacks_files.load(Ordering::Relaxed) || self.majority_lacks_files.load(Ordering::Relaxed)
     }
 
     /// Whether this member is still processing operations that another member has forwarded.
@@ -202,6 +210,7 @@ impl Node {
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
             is_damaged: self.local().damaged.is_set(),
+            lacks_files: self.local().lacks_files.load(Ordering::Relaxed),
             scrubbed_for: self.scrubbed_for.locked().clone(),
             voters,
             learners,

@@ -35,6 +35,7 @@ use crate::clients::{counting, questions};
 use crate::execution::remote_reads::RemoteReads;
 use crate::execution::remote_scan;
 use crate::execution::submit::{Permit, prepare, submit};
+use crate::group::copied;
 use crate::group::election::may_vote_for;
 use crate::node::Node;
 use crate::peers::connection::halves;
@@ -296,6 +297,7 @@ fn check_append(request: &AppendEntriesRequest<Types>, node: &Node) -> Result<()
 
 /// Checks that a leader with these entries can have all that this member has committed, and that it has not failed.
 fn check_history(leader: &Vote, entries: impl IntoIterator<Item = LogId>, node: &Node) -> Result<(), String> {
+    copied::check_leader(node, leader.leader_id().term)?;
     // After a snapshot, the store can be ahead of the committed entries.
     let applied = (node.frontend.leadership.applied_term(), node.frontend.leadership.applied_index());
     let own = applied.max(node.raft.metrics().borrow_watched().local_committed.map(entry_id).unwrap_or_default());

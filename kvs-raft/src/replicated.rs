@@ -554,7 +554,13 @@ impl Backend for ReplicatedStore {
     }
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
-        self.shared.frontend.store.get().missing_files()
+        let Frontend { store, log, .. } = &*self.shared.frontend;
+        // Keep the list of the store after the member has closed.
+        Ok([store.get().missing_files()?, log.missing_files().unwrap_or_default()].concat())
+    }
+
+    fn set_files_missing(&self, are_missing: bool) {
+        self.shared.frontend.store.local.lacks_files.store(are_missing, std::sync::atomic::Ordering::Relaxed);
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use crate::base::platform::Listener;
 use crate::base::tasks::Task;
 use crate::execution::{confirm, dispatch};
-use crate::group::{damage, election, hand_over, health, log_compaction, membership, subscribers};
+use crate::group::{
+    clocks, copied, damage, election, hand_over, health, log_compaction, membership, missing_files, subscribers,
+};
 use crate::node::Node;
 use crate::requests::work::ReadProgram;
 use crate::{clients, peer_server, shards};
@@ -34,6 +36,9 @@ async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
         Task::spawn(health::log_warnings(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
         Task::spawn(damage::watch(Arc::clone(&node))),
+        Task::spawn(missing_files::watch(Arc::clone(&node))),
+        Task::spawn(copied::accept(Arc::clone(&node))),
+        Task::spawn(clocks::follow_agreed_steps(Arc::clone(&node))),
         Task::spawn(subscribers::collect(Arc::clone(&node))),
         Task::spawn(subscribers::report_listeners(Arc::clone(&node))),
         Task::spawn(shards::run(Arc::clone(&node))),
@@ -46,6 +51,7 @@ async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
     }
     node.network.set_addresses(&BTreeSet::new());
     node.own.clock.stop_following();
+    node.own.clock.hold_steps(false);
     node.frontend.queue.fail_sent();
 }
 

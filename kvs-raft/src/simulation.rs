@@ -10,6 +10,7 @@ mod chance;
 mod clocks;
 mod cold_reads;
 mod collections;
+mod copies;
 mod durability;
 mod exactly_once;
 mod flushes;
@@ -257,7 +258,8 @@ impl History {
             Fault::OldDisk => {
                 // The copy is of the victim's own disk, or of another member's.
                 let source = [victim, random_below(servers.listed.get())][random_below(2)];
-                let copy = servers.copy_disk(source).await;
+                let is_snapshot = random_below(2) == 0;
+                let copy = if is_snapshot { servers.copy_disk(source).await } else { servers.copy_files(source).await };
                 servers.wait_until_stable().await;
                 wait_up_to(1_500).await;
                 servers.replace_disk(victim, &copy).await;

@@ -2,6 +2,7 @@
 //! snapshots. Nothing here uses the network.
 
 pub(crate) mod backlog;
+pub(crate) mod birth;
 pub(crate) mod diverged;
 pub(crate) mod element;
 pub(crate) mod entry;

@@ -8,6 +8,7 @@ mod choice;
 mod download;
 pub(crate) mod identity;
 pub(crate) mod in_place;
+pub(crate) mod known;
 pub(crate) mod last_failure;
 #[cfg(feature = "replication")]
 pub(crate) mod last_writes;

@@ -170,7 +170,9 @@ fn open_member(
     let scripts = Arc::clone(&opened.scripts);
     let channels = Arc::clone(&opened.channels);
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
-    let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
+    let setting = is_founded.then(|| "recreate the KvsStore, or remove the setting replication.founded".to_owned());
+    let reset_steps = crate::data_dir::known::reset_step_of_member(data_dir)?.into_iter().chain(setting).collect();
+    let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, reset_steps };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
     let unexpiring = options.cache.as_ref().map(|cache| cache.unexpiring.clone()).unwrap_or_default();
     let read_batch: kvs_raft::ReadProgram =

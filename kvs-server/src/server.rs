@@ -22,10 +22,11 @@ mod shutdown;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kvs_engine::{Backend, Observer};
 use kvs_protocol::config::{AWAIT_MEMBERS_VARIABLE, HAS_DATA_VARIABLE};
+use kvs_protocol::group_view::{GroupView, Readiness};
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;
 use tokio::net::TcpListener;
@@ -34,6 +35,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::{Admin, AdminState, OpenState};
 use crate::connection::cohort;
+use crate::data_dir::known::{self, Known};
 use crate::data_dir::last_failure::LastFailure;
 use crate::data_dir::volume::Volume;
 use crate::data_dir::{DataDir, restored};
@@ -65,6 +67,8 @@ use observers::Observers;
 use reload::{Reloader, Source};
 use shutdown::{drain, engine_failure, exit_result};
 
+const READINESS_CHECK: Duration = Duration::from_millis(50);
+
 /// A server that listens but does not serve yet.
 pub struct Server {
     settings: Settings,
@@ -92,6 +96,8 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
     if is_set(HAS_DATA_VARIABLE) {
         data_dir.refuse_empty()?;
     }
+    known::refuse_empty(&data_dir, &settings)?;
+    let known = Known::to_write(&data_dir, &settings);
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
     if is_set(AWAIT_MEMBERS_VARIABLE) {
@@ -109,7 +115,27 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
         tracing::info!("stopped before the store was open");
         return Ok(());
     };
+    if let Some((known, identity)) = known.zip(opened.identity.clone()) {
+        remember_when_ready(&server.runtime, opened.group_view(), move || known.remember(&identity));
+    }
     server.serve_store(store, opened, stop)
+}
+
+/// Calls `remember` before a single server serves, or once a member is ready.
+fn remember_when_ready(
+    runtime: &Runtime,
+    group: impl Fn() -> GroupView + Send + 'static,
+    remember: impl FnOnce() + Send + 'static,
+) {
+    if group().readiness == Readiness::Ready {
+        return remember();
+    }
+    runtime.spawn(async move {
+        while group().readiness != Readiness::Ready {
+            tokio::time::sleep(READINESS_CHECK).await;
+        }
+        tokio::task::spawn_blocking(remember);
+    });
 }
 
 /// Whether the operator has set a variable.

@@ -42,7 +42,7 @@ fn config_check_validates_the_file_and_the_files_it_references() {
         ("engine: kvs\nlimits:\n  queueJobs: 0\n", &["kvs.yaml", "limits-queue-jobs", "1 to 1048576"]),
         ("log:\n  level: warning\n", &["level", "'warning'"]),
         ("addr: 0.0.0.0:4000\n", &["--allow-unauthenticated"]),
-        ("pool: rayon\ndataDir: ''\n", &["data-dir"]),
+        ("pool: rayon\ndataDir: ''\n", &["dataDir is empty"]),
         ("addr: 127.0.0.1:1\nadminAddr: 127.0.0.1:1\n", &["admin-addr", "127.0.0.1:1"]),
         ("tls: {cert: cert.pem}\n", &["tls-cert", "tls-key"]),
         ("tls: {cert: cert.pem, key: missing.pem}\n", &["tls-key missing.pem", "os error 2"]),

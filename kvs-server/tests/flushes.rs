@@ -183,3 +183,13 @@ fn an_acknowledged_flush_survives_a_power_loss_with_each_sync_policy() {
     assert_eq!(["DEL old", "FLUSHALL"].map(|line| client.run(line)), [Reply::Number(1), ok()]);
     assert_eq!(open(disk.after_power_loss(|| false)).unwrap().get("old"), Ok(None));
 }
+
+#[test]
+fn the_status_shows_a_flush_until_its_sweep_has_ended() {
+    let scene = Scene::start();
+    let shows_flush = || Wire::connect(scene.server.addr).ask(r#"{"info":{}}"#).contains(r#""flushing":true"#);
+    let flushing = scene.begin_flush();
+    assert!(shows_flush());
+    scene.end_flush(flushing);
+    assert!(!shows_flush());
+}

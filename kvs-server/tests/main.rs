@@ -17,6 +17,7 @@ mod flushes;
 mod hostile;
 mod limited_tokens;
 mod logs;
+mod lost_directory;
 mod memory_limit;
 mod missing_files;
 mod ownership;

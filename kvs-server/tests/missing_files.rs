@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use kvs_testing::resp::{Client, bulk, is_error, ok};
 use rustix::process::Signal;
 use serde_json::Value;
 use support::{Process, Wire, until};
@@ -52,7 +53,7 @@ fn is_noticed(server: &Process, path: &Path) {
 }
 
 #[test]
-fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
+fn a_missing_file_makes_the_server_unready_and_it_acknowledges_no_write_that_it_would_lose() {
     type Harm = fn(&Path);
     let harms: [(&str, Harm); 6] = [
         ("", remove),
@@ -75,7 +76,9 @@ fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
         assert_eq!((server.admin("/readyz").0, server.metric(MISSING_FILES)), (200, 0.0));
         harm(&path);
         is_noticed(&server, &path);
-        assert_eq!(client.ask(r#"{"set":{"key":"later","value":"v"}}"#), r#"{"ok":null}"#, "the server responds");
+        assert_eq!(client.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
+        let response = client.ask(r#"{"set":{"key":"later","value":"v"}}"#);
+        assert_eq!(response.contains("data files are missing"), name != "identity.json", "{name}: {response}");
         drop(client);
         server.signal(Signal::TERM);
         let (status, log) = server.wait();
@@ -139,6 +142,7 @@ fn the_server_is_ready_again_when_a_missing_file_returns() {
     is_noticed(&server, &path);
     fs::rename(&aside, &path).unwrap();
     until("the server is ready", || (server.admin("/readyz").0 == 200).then_some(()));
+    assert_eq!(Client::connect(server.addr).run("SET k v"), ok());
     assert!(support::reports_clean_shutdown(&server.stop()));
 }
 
@@ -164,4 +168,43 @@ fn a_store_that_has_had_data_refuses_an_empty_directory_each_time() {
         assert_eq!(code, Some(74), "{error}");
         assert!(error.contains("kubectl kvs restore") && error.contains("start empty"), "{error}");
     }
+}
+
+#[test]
+fn no_kind_of_write_goes_into_removed_files_and_reads_go_on() {
+    let peer = kvs_testing::free_address().to_string();
+    let member = ["--replication-members", &peer, "--replication-self", &peer];
+    for (flags, removed) in
+        [(&[][..], "00000001.log"), (&["--engine", "sled"], "db"), (&member, "raft/log/00000001.log")]
+    {
+        let here = tempdir().unwrap();
+        let server = Process::start(here.path(), &[&["--data-dir", "data"], flags].concat());
+        let mut client = Client::connect(server.addr);
+        until("the server accepts writes", || (client.run("MSET k v other v") == ok()).then_some(()));
+        assert_eq!(client.run("SET brief v PX 300"), ok());
+
+        remove(&here.path().join("data").join(removed));
+        until("the loss is noticed", || server.admin("/readyz").1.contains(removed).then_some(()));
+        for write in ["SET k new", "DEL k", "RPUSH list a", "EXPIRE k 5", "FLUSHALL"] {
+            let reply = client.run(write);
+            assert!(is_error(&reply, "MISCONF data files are missing"), "{removed}, {write}: {reply:?}");
+        }
+        until("the expired key is missing", || {
+            (client.run("GET brief") == kvs_testing::resp::Reply::Nil).then_some(())
+        });
+        assert_eq!(client.run("GET k"), bulk("v"), "{removed}");
+    }
+}
+
+#[test]
+fn a_moved_directory_loses_nothing_and_refuses_no_write() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    fs::rename(here.path().join("kvs"), here.path().join("moved")).unwrap();
+    until("the move is noticed", || (server.admin("/readyz").0 == 503).then_some(()));
+    assert_eq!(Client::connect(server.addr).run("SET k v"), ok());
+    server.kill();
+
+    let again = Process::start(here.path(), &["--data-dir", "moved"]);
+    assert_eq!(Client::connect(again.addr).run("GET k"), bulk("v"));
 }

@@ -73,6 +73,9 @@ pub(crate) enum Command {
     /// Give up the keys of a shard that has lost its data and has no backup, so that its slots are served again
     #[command(after_help = "Examples:\n  kvs-client forfeit --shard 1\n  kvs-client forfeit --shard 1 --yes")]
     Forfeit(ForfeitFlags),
+    /// Make the other shards obey this shard 0, which replaces a lost one at other addresses
+    #[command(after_help = "Examples:\n  kvs-client adopt-shards\n  kvs-client --addr db-4:4000 adopt-shards --yes")]
+    AdoptShards(AdoptShardsFlags),
     /// Erase deleted values from the files of each member in turn, while the store serves; prints the reclaimed space
     #[command(after_help = "Examples:\n  kvs-client compact\n  kvs-client compact --store shop/orders")]
     Compact,
@@ -215,6 +218,14 @@ pub(crate) struct ForfeitFlags {
     pub(crate) shard: u32,
     /// Accept that the keys of the shard are lost
     #[arg(long, env = "KVS_FORFEIT_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+}
+
+/// The arguments of `adopt-shards`.
+#[derive(Debug, Args)]
+pub(crate) struct AdoptShardsFlags {
+    /// Confirm that the former shard 0 will never start again
+    #[arg(long, env = "KVS_ADOPT_SHARDS_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
 }
 

@@ -10,7 +10,7 @@ pub(super) const OF_CLIENT: &[Group] = &[
     ("Commands for many keys", &["scan", "keys", "count", "largest", "busiest", "watch", "clear"]),
     ("Commands that inspect a store", &["status", "check", "bench"]),
     ("Commands that save data and bring it back", &["backup", "archive", "backups", "history", "restore"]),
-    ("Commands that move or give up data", &["import", "export", "hand-over", "forfeit", "compact"]),
+    ("Commands that move or give up data", &["import", "export", "hand-over", "forfeit", "adopt-shards", "compact"]),
     ("Commands for Kubernetes and your shell", &["kubectl", "completion", "man"]),
 ];
 

@@ -35,7 +35,7 @@ use crate::recovery::backup::job::write_termination_log;
 
 use base::Bases;
 use members::Members;
-pub(crate) use page::{announce_restore, entries_after, group_of};
+pub(crate) use page::{announce_restore, consent_to_adoption, entries_after, group_of};
 use state::{State, in_thread};
 use tail::Tail;
 

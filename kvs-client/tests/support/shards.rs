@@ -38,6 +38,11 @@ impl Shards {
         Server::start_member(data, &Group::at([peer]), 0, &flags.split(' ').collect::<Vec<_>>())
     }
 
+    /// Gives a shard other addresses, for its next start.
+    pub fn move_shard(&mut self, shard: usize) {
+        (self.clients[shard], self.peers[shard]) = (free_address(), free_address());
+    }
+
     /// The same store with fewer shards.
     pub fn first(&self, count: usize) -> Self {
         Self { clients: self.clients[..count].to_vec(), peers: self.peers[..count].to_vec(), count }

@@ -87,6 +87,8 @@ pub struct Admission<'a> {
     pub share: ReserveShare,
     /// Whether the request begins a flush.
     pub is_flush: bool,
+    /// Whether the request changes a key, and not only removes those that have ended.
+    pub is_write: bool,
     changes: &'a [Changed<'a>],
 }
 
@@ -103,7 +105,7 @@ impl<'a> Admission<'a> {
             None if contents().any(is_head) => ReserveShare::Producer,
             None => ReserveShare::Nothing,
         };
-        Self { share, is_flush: false, changes }
+        Self { share, is_flush: false, is_write: true, changes }
     }
 
     /// The changed keys of clients, each with its new type as it is stored; `None` for a removal.
@@ -227,7 +229,11 @@ impl<'d, 'w> Running<'d, 'w> {
         if is_flush && !ran.is_empty() || strings.need_next_round(history, &changes) {
             return Ok(false);
         }
-        admit(&Admission { is_flush, ..Admission::new(request.needs_space, request.granted, &changes) })?;
+        admit(&Admission {
+            is_flush,
+            is_write: request.is_changed,
+            ..Admission::new(request.needs_space, request.granted, &changes)
+        })?;
 
         for &changed in &changes {
             if request.is_changed && !draft.is_upkeep(changed) {

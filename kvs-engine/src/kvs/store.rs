@@ -754,6 +754,10 @@ impl Backend for KvStore {
         core.reader.log.commit.poisoned().map_or(Ok(missing), Err)
     }
 
+    fn set_files_missing(&self, are_missing: bool) {
+        self.core().reader.log.commit.set_files_missing(are_missing);
+    }
+
     fn prefetch(&self, keys: &[&[u8]]) {
         prefetch::prefetch(&self.core().reader, keys);
     }

@@ -261,7 +261,7 @@ impl Updater {
         }
         match self.append(writes, uses_ballast, lookups, response) {
             // The log has no room for the removals. The request still succeeds, and treats the keys as missing.
-            Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => return Ok(false),
+            Err(Error::NoSpace | Error::TooManyFiles | Error::MissingFiles) if !is_changed => return Ok(false),
             appended => appended?,
         }
         if expired_keys > 0 {

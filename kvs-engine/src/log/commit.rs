@@ -145,6 +145,9 @@ impl<W: Waiter> GroupCommit<W> {
         let mut has_new_segment = false;
         loop {
             buffer.check_open()?;
+            if buffer.lacks_files {
+                return Err(Error::MissingFiles);
+            }
             // Skip the space check after switching to a new segment. That segment has room for this record, even if the
             // disk is too full to prepare the next segment.
             if !has_new_segment {
@@ -215,6 +218,11 @@ impl<W: Waiter> GroupCommit<W> {
     /// Returns an error if the log takes no more appends.
     pub(super) fn check_open(&self) -> Result<()> {
         self.queue.lock().check_open()
+    }
+
+    /// Refuses all appends with [`Error::MissingFiles`], or accepts them again.
+    pub(crate) fn set_files_missing(&self, are_missing: bool) {
+        self.queue.lock().lacks_files = are_missing;
     }
 
     /// Whether `segment` is the number of the active segment, which receives the appends.

@@ -13,11 +13,12 @@ mod sparse_index;
 mod truncate;
 mod waiters;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use self::core::Core;
 use crate::error::{Error, Result};
 use crate::interface::completion::Slot;
+use crate::log::segments::missing::missing_files;
 use crate::storage::Storage;
 use crate::storage::directory::existing_or_new;
 use crate::system::sync::{Arc, Lock as _};
@@ -247,6 +248,17 @@ impl FramedLog {
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.handle.core.log.space.is_read_only()
+    }
+
+    /// Like [`Backend::missing_files`](crate::Backend::missing_files), for an open log.
+    ///
+    /// # Errors
+    /// [`Error::Closed`] and [`Error::Poisoned`].
+    pub fn missing_files(&self) -> Result<Vec<PathBuf>> {
+        let log = &self.handle.core.log;
+        let missing = missing_files(&log.segments, |segment| log.commit.is_active(segment));
+        // Closing changes files, so they may only have appeared to be missing.
+        log.commit.check_open().map(|()| missing)
     }
 
     /// Current statistics.

@@ -74,6 +74,8 @@ pub(super) struct Database {
     field_times_marker: Marker,
     flush_marker: Arc<FlushMarker>,
     pub(super) flushes: CurrentFlushes,
+    /// See [`Backend::set_files_missing`](crate::Backend::set_files_missing).
+    pub(super) lacks_files: AtomicBool,
     pub(super) feed: Arc<Feed>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
@@ -104,6 +106,7 @@ impl Database {
             field_times_marker: Marker::new(FIELD_TIMES_MARKER),
             flush_marker: Arc::new(FlushMarker::new(dir)),
             flushes: CurrentFlushes::default(),
+            lacks_files: AtomicBool::new(false),
             feed: Arc::default(),
             pending: PendingKeys::new(),
             queue: Arc::new(Queue::new()),
@@ -253,6 +256,10 @@ impl Database {
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
         draft.serve_clients(&self.feed.stamps, None);
         let result = act(&mut draft);
+        // The removals of a flush that has begun must go on.
+        if draft.request.is_changed && !self.flushes.is_running() && self.lacks_files.load(Ordering::Relaxed) {
+            return Err(Error::MissingFiles);
+        }
         let upkeep_keys = draft.upkeep_keys();
         let Effects { changes: writes, is_changed, expired, messages, flush, .. } = draft.finish()?;
         drop(source);

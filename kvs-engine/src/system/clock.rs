@@ -6,7 +6,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::system::sync::StdArc;
@@ -16,6 +16,8 @@ const MIN_LEAD_MS: u64 = 1_000;
 /// The value of `State::followed_lead_ms` while the clock follows no other clock.
 const NOT_FOLLOWING: u64 = u64::MAX;
 const NS_PER_MS: u64 = 1_000_000;
+/// A larger jump of the machine's clock is a *step*, which can be [held](Clock::hold_steps).
+const MAX_DRIFT_NS: u64 = 1_000 * NS_PER_MS;
 
 /// The clock that decides whether a key has expired. It counts milliseconds since 1970.
 #[derive(Clone, Default)]
@@ -34,13 +36,20 @@ struct State {
     offset_ns: AtomicU64,
     /// The lead of the followed clock over the clock of its machine.
     followed_lead_ms: AtomicU64,
+    holds_steps: AtomicBool,
 }
 
 static SYSTEM: LazyLock<State> = LazyLock::new(State::system);
 
 impl State {
     fn new(machine_ns: Box<dyn Fn() -> u64 + Send + Sync>, began: Option<Instant>) -> Self {
-        Self { machine_ns, began, offset_ns: AtomicU64::new(0), followed_lead_ms: AtomicU64::new(NOT_FOLLOWING) }
+        Self {
+            machine_ns,
+            began,
+            offset_ns: AtomicU64::new(0),
+            followed_lead_ms: AtomicU64::new(NOT_FOLLOWING),
+            holds_steps: AtomicBool::new(false),
+        }
     }
 
     fn system() -> Self {
@@ -79,8 +88,28 @@ impl Clock {
         let state = self.state();
         let at_least = if state.followed_lead_ms().is_some() { 0 } else { (state.machine_ns)() };
         let passed_ns = state.passed_ns();
-        let offset_ns = at_least.saturating_sub(passed_ns);
-        passed_ns.saturating_add(state.offset_ns.fetch_max(offset_ns, Ordering::Relaxed).max(offset_ns)) / NS_PER_MS
+        let mut offset_ns = state.offset_ns.load(Ordering::Relaxed);
+        let jump_ns = at_least.saturating_sub(passed_ns).saturating_sub(offset_ns);
+        if jump_ns > 0 && (jump_ns <= MAX_DRIFT_NS || !state.holds_steps.load(Ordering::Relaxed)) {
+            offset_ns += jump_ns;
+            offset_ns = state.offset_ns.fetch_max(offset_ns, Ordering::Relaxed).max(offset_ns);
+        }
+        passed_ns.saturating_add(offset_ns) / NS_PER_MS
+    }
+
+    /// Makes the clock ignore forward steps of the machine's clock from now on, or follow them again. To follow a single
+    /// step, call [`advance_to`](Self::advance_to).
+    pub fn hold_steps(&self, holds: bool) {
+        // A new clock has not read the machine's yet.
+        let _ = self.now();
+        self.state().holds_steps.store(holds, Ordering::Relaxed);
+    }
+
+    /// Whether the machine's clock is ahead by a step that this clock [holds](Self::hold_steps).
+    #[must_use]
+    pub fn has_held_step(&self) -> bool {
+        // Without a held step, `now` is at least the earlier time of the machine.
+        self.state().followed_lead_ms().is_none() && self.machine_time() > self.now() + 1
     }
 
     /// Moves the clock forward to `time` if the clock is behind. The members of a replicated store use this method to
@@ -148,6 +177,21 @@ mod tests {
         assert_eq!((clock.now(), clock.lead_ms()), (5_010, 4_010));
         machine.store(6_000, Ordering::SeqCst);
         assert_eq!((clock.now(), clock.lead_ms()), (6_000, 0));
+    }
+
+    #[test]
+    fn a_held_step_counts_only_when_it_is_followed() {
+        let machine = StdArc::new(AtomicU64::new(900_000));
+        let read = StdArc::clone(&machine);
+        let clock = Clock::new(move || read.load(Ordering::SeqCst));
+        clock.hold_steps(true);
+        machine.store(900_500, Ordering::SeqCst);
+        assert_eq!((clock.now(), clock.has_held_step()), (900_500, false));
+
+        machine.store(990_000, Ordering::SeqCst);
+        assert_eq!((clock.now(), clock.lead_ms(), clock.has_held_step()), (900_500, 0, true));
+        clock.advance_to(clock.machine_time());
+        assert_eq!((clock.now(), clock.has_held_step()), (990_000, false));
     }
 
     #[test]

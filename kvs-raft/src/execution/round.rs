@@ -68,8 +68,13 @@ impl Round {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
         let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
+        // Missing files refuse writes below, and no read.
+        let space = space.or_else(|error| if error == Error::MissingFiles { Ok(()) } else { Err(error) });
         let flush = Cell::new(None);
         let admit = |request: &Admission<'_>| {
+            if request.is_write && node.would_lose_writes() {
+                return Err(Error::MissingFiles);
+            }
             if request.is_flush {
                 flush.set(Some(flush::admit(node)?));
             }

@@ -18,6 +18,7 @@ use crate::base::tasks::Instant;
 use crate::base::ticker::IDLE_INTERVAL;
 use crate::base::timing::Timing;
 use crate::group::clocks::wrong_clocks;
+use crate::group::copied;
 use crate::node::Node;
 use crate::peers::liveness::TICK;
 use crate::storage::types::{EntryId, Types};
@@ -119,12 +120,15 @@ fn silence_of(node: &Node, metrics: &RaftMetrics<Types>, voter: u64) -> Duration
 /// Whether this member may vote for a candidate, or for itself, whose log ends with `last_entry`.
 ///
 /// Raft compares the candidate's log with the voter's own. After a start, that is not enough: the disk may have been
-/// reverted to an older copy, and only a leader would notice. So for a while, the candidate must also be as new as
+/// reverted to a snapshot, and only a leader would notice. So for a while, the candidate must also be as new as
 /// every other voter that responds.
 pub(crate) fn may_vote_for(node: &Node, last_entry: Option<EntryId>) -> bool {
     node.fail_if_replaced();
     if node.local().failure().is_some() {
         return false;
+    }
+    if node.local().birth.is_copy() {
+        return copied::is_newest_of_all(node, last_entry);
     }
     if node.frontend.leadership.has_joined() || node.started_at.elapsed() > 2 * node.own.timing.outage() {
         return true;

@@ -21,7 +21,7 @@ use crate::storage::source;
 use crate::storage::store::GROUP_KEY;
 
 /// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
-/// all members are empty although `is_founded` is set, the founder stops with a fatal error.
+/// all members are empty although the group has had data, the founder stops with a fatal error.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
     let mut with_data = Vec::new();
     for address in &node.own.members {
@@ -47,9 +47,9 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
     if with_data.first().copied().or(node.own.members.first()) != Some(&node.own.address) {
         return Ok(());
     }
-    if with_data.is_empty() && node.own.is_founded {
-        let advice =
-            "restore a backup; for an empty store, recreate the KvsStore, or remove the setting replication.founded";
+    if with_data.is_empty() && !node.own.reset_steps.is_empty() {
+        let steps = node.own.reset_steps.join(", and ");
+        let advice = format!("mount their disks, or restore a backup; for an empty store, {steps}");
         node.local().fail(Error::io("all members have lost their data", io::Error::other(advice)));
         return Ok(());
     }

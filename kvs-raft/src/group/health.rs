@@ -129,6 +129,7 @@ fn warnings(node: &Node, report: &Replication) -> Vec<String> {
 fn warning_about(node: &Node, address: &str) -> Option<String> {
     let id = match node.network.contact(address) {
         _ if address == node.own.address => *node.raft.node_id(),
+        Some(contact) if contact.hello.lacks_files => return Some(format!("data files of {address} are missing")),
         Some(contact) if !contact.hello.has_space => return Some(format!("{address} has no space for writes")),
         contact => contact?.hello.node,
     };

@@ -21,6 +21,7 @@ use openraft::{BasicNode, ChangeMembers, Instant as _};
 use crate::base::lock::Lock as _;
 use crate::base::tasks::timeout;
 use crate::group::clocks::wrong_clocks;
+use crate::group::copied;
 use crate::group::founding::{finish_founding, found};
 use crate::group::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
@@ -102,6 +103,8 @@ async fn approach(node: &Node, members: &Membership) -> Result<(), String> {
     node.fail_if_replaced();
     if let Some(loss) = find_lost_majority(node, members) {
         Err(loss)
+    } else if copied::is_waiting(node) {
+        Err(copied::WAITS.to_owned())
     } else if node.frontend.leadership.leader_term().is_some() {
         take_next_step(node).await
     } else if node.hello().has_group {

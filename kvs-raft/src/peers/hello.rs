@@ -53,6 +53,9 @@ pub(crate) struct Hello {
     /// Whether the member has found damage in its data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_damaged: bool,
+    /// Whether files of the member are missing, so that its next start will lack what it acknowledges.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_files: bool,
     /// The node ids of the damaged members after whose report this member has verified its whole store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scrubbed_for: Vec<u64>,

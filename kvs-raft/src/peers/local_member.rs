@@ -23,8 +23,8 @@ pub(crate) struct LocalMember {
     pub(crate) security: Security,
     /// The addresses of all members that the group should have.
     pub(crate) members: Vec<String>,
-    /// See [`Group::is_founded`](crate::Group::is_founded).
-    pub(crate) is_founded: bool,
+    /// See [`Group::reset_steps`](crate::Group::reset_steps).
+    pub(crate) reset_steps: Vec<String>,
     /// The domain in which the members are looked up, in place of the domain in their addresses.
     pub(crate) domain: Option<String>,
     pub(crate) timing: Timing,

@@ -44,7 +44,7 @@ pub(super) type Report = Option<Result<Arc<Contact>, Unreachable>>;
 pub(crate) struct Contact {
     pub(crate) hello: Hello,
     /// When the request was sent, and when the response arrived.
-    pub(super) asked_at: Instant,
+    pub(crate) asked_at: Instant,
     pub(crate) at: Instant,
     pub(crate) round_trip: Duration,
     /// The clock of the other machine minus the clock of this one; `None` if the member does not report its time.

@@ -28,6 +28,9 @@ pub(crate) enum Ask {
     Adopt {
         map: Map,
         confirms: bool,
+        /// Whether a user has said that the sender replaces a shard 0 at other addresses.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_consent: bool,
     },
     /// Shard 0 asks the source to begin a move.
     Begin(Move),

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kvs_engine::log::FramedLog;
 use kvs_engine::{Completion, Content, Draft, Error, KvStore, Operation, Outcome, Result, Work, Writing};
@@ -215,8 +216,11 @@ impl Frontend {
         Arc::strong_count(&self.unconfirmed) > 1
     }
 
-    /// Fails if this member lacks the disk space or the file descriptors for writes.
+    /// Fails if this member lacks the files, the disk space or the file descriptors for writes.
     pub(crate) fn check_space(&self) -> Result<()> {
+        if self.store.local.lacks_files.load(Ordering::Relaxed) {
+            return Err(Error::MissingFiles);
+        }
         self.store.get().check_growth().and(self.log.check_growth()).and(self.store.local.stalls.check())
     }
 

@@ -116,7 +116,8 @@ impl Coordinator {
                 Seen::Silent | Seen::Unreachable(_) => false,
             };
             if is_outdated {
-                adoptions.push(poller.link().send_to(&shard.members, Ask::Adopt { map: map.clone(), confirms }));
+                let adopt = Ask::Adopt { map: map.clone(), confirms, has_consent: self.leader.has_consent() };
+                adoptions.push(poller.link().send_to(&shard.members, adopt));
             }
         }
         // The next poll shows the effects of the new map, such as a purge after a restore.
@@ -155,7 +156,7 @@ impl Coordinator {
             .pollers
             .iter_mut()
             .zip(shards)
-            .map(|(it, shard)| it.poll(leader, &shard.members, limit(shard)))
+            .map(|(it, shard)| it.poll(leader, shard, shards, limit(shard)))
             .collect();
         join_all(polls).await
     }

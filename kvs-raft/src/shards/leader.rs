@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kvs_engine::limits::MAX_PAGE_KEYS;
 use kvs_engine::{Change, Completion, Cursor, Kind, KvStore, Operation, Scan, Work};
+use kvs_protocol::shards::Shard;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -83,6 +84,21 @@ impl Leader {
     /// Whether a user has given up the keys that this shard has lost.
     pub(super) fn is_forfeited(&self) -> bool {
         self.node.frontend.store.notes.is_forfeited()
+    }
+
+    /// Whether a user has said that this shard 0 replaces a former one.
+    pub(super) fn has_consent(&self) -> bool {
+        self.node.frontend.store.notes.adopts_shards(self.node.own.clock.now())
+    }
+
+    /// Whether `shards` gives the shard with this record another shard 0, which it obeys only with a user's consent.
+    /// If the whole store has moved to another domain, the shard has other addresses too.
+    pub(super) fn needs_consent(&self, record: &Record, shards: &[Shard]) -> bool {
+        let has_moved = |number: u32| {
+            let both = record.map.shard(number).zip(shards.iter().find(|shard| shard.number == number));
+            both.is_some_and(|(old, new)| !old.members.iter().any(|member| new.members.contains(member)))
+        };
+        record.number > 0 && has_moved(0) && !(self.node.own.domain.is_some() && has_moved(record.number))
     }
 
     /// The record, if this group may act on it.

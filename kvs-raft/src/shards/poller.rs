@@ -1,10 +1,12 @@
 //! Defines `Poller`, with which the leader of shard 0 asks one shard for its report.
 //!
-//! Invariant: a shard counts as unreachable while the shard 0 in its own map is another group that still runs. So a
-//! restored copy of shard 0, or a store with a wrong address in its settings, takes over no shard of a running store.
+//! Invariant: a shard counts as unreachable while the shard 0 in its own map is another group that still runs, or is
+//! at other addresses without a user's consent. So a restored copy of shard 0, or a store with a wrong address in its
+//! settings, takes over no shard of another store.
 
 use std::time::Duration;
 
+use kvs_protocol::shards::Shard;
 use openraft::Instant as _;
 
 use super::leader::{Failure, Leader};
@@ -34,9 +36,9 @@ impl Poller {
         &mut self.shard.link
     }
 
-    /// Asks the shard at one of its `members`, and waits up to `limit` for each answer.
-    pub(super) async fn poll(&mut self, leader: &Leader, members: &[String], limit: Duration) -> Seen {
-        let seen = self.shard.ask(leader, members, limit).await;
+    /// Asks `shard`, which is one of `all`, and waits up to `limit` for each answer.
+    pub(super) async fn poll(&mut self, leader: &Leader, shard: &Shard, all: &[Shard], limit: Duration) -> Seen {
+        let seen = self.shard.ask(leader, &shard.members, limit).await;
         let Some(others) = members_of_shard_0(&seen).filter(|it| !it.contains(&leader.node.own.address)) else {
             self.its_shard_0.silent_since = None;
             return seen;
@@ -48,7 +50,13 @@ impl Poller {
                 Seen::Unreachable(format!("it belongs to another store, whose shard 0 runs at {}", others.join(", ")))
             }
             Seen::Silent => Seen::Silent,
-            // The members of shard 0 have changed, or it was lost and restored elsewhere.
+            _ if seen.record().is_some_and(|record| leader.needs_consent(record, all)) && !leader.has_consent() => {
+                Seen::Unreachable(format!(
+                    "it belongs to another store, whose shard 0 was at {}; correct shards.groups, or if this shard 0 \
+                     replaces that one for good, run `kvs-client adopt-shards` here",
+                    others.join(", ")
+                ))
+            }
             Seen::Report(_) | Seen::Unreachable(_) => seen,
         }
     }

@@ -50,7 +50,7 @@ async fn answer(node: &Arc<Node>, Envelope { store, shard, level, request }: Env
             interrupted("it belongs to another store".to_owned())
         }
         (Ask::Report, _) => return report(&leader).await.map(Answer::Report),
-        (Ask::Adopt { map, confirms }, _) => adopt(&leader, store, map, confirms).await,
+        (Ask::Adopt { map, confirms, has_consent }, _) => adopt(&leader, store, map, confirms, has_consent).await,
         _ if leader.record().is_none() => interrupted("it waits for shard 0".to_owned()),
         (Ask::Begin(plan), _) => begin(&leader, plan).await,
         (Ask::Import { id, plan }, _) => import(&leader, id, plan).await,
@@ -85,7 +85,7 @@ fn obstacle(leader: &Leader) -> Option<&'static str> {
     has_foreign_keys.then_some("it already has keys; a new shard must be empty")
 }
 
-async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool) -> Result<()> {
+async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool, has_consent: bool) -> Result<()> {
     let (number, group) = (leader.ownership().number, leader.node.frontend.store.group());
     let group = group.ok_or_else(Failure::not_leader)?;
     let decide = |record: Option<Record>, _: &mut _| match record {
@@ -94,6 +94,9 @@ async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool) -> Result<
             rejected("it has lost its slots")
         }
         None => obstacle(leader).map_or_else(|| Ok(Record::new(store, number, group, Slots::default(), map)), rejected),
+        Some(record) if record.group == group && leader.needs_consent(&record, &map.shards) && !has_consent => {
+            rejected("its shard 0 is at other addresses")
+        }
         Some(record) if map.epoch < record.map.epoch || record.group != group && !confirms => Ok(record),
         Some(mut record) => {
             if record.group != group {
@@ -175,6 +178,7 @@ async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys:
                 match leader.node.frontend.check_space() {
                     Ok(()) => {}
                     Err(kvs_engine::Error::NoSpace) => return rejected("its disk is full"),
+                    Err(kvs_engine::Error::MissingFiles) => return rejected("some of its files are missing"),
                     Err(_) => return rejected("it has too many open files"),
                 }
                 (*entry, *batches, *is_complete) = (keys.operations, number, is_last);

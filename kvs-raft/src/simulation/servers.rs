@@ -113,7 +113,8 @@ impl Servers {
             return Ok(());
         }
         let process = Process::new(self.address(machine), self.data(machine).with_extension("synced"));
-        let group = Group { members: self.list(), own: self.address(machine), secrets: Vec::new(), is_founded: false };
+        let group =
+            Group { members: self.list(), own: self.address(machine), secrets: Vec::new(), reset_steps: Vec::new() };
         let (time, timing) = (Arc::clone(&self.times[machine]), Timing { round_trip: self.round_trip.get() });
         let clock = Clock::new(move || time.load(Ordering::Relaxed));
         let options =
@@ -188,6 +189,14 @@ impl Servers {
 
     /// Kills a server, and copies its disk, as a snapshot of its volume does.
     pub(super) async fn copy_disk(&self, machine: usize) -> TempDir {
+        let copy = self.copy_files(machine).await;
+        // A snapshot keeps the times of birth, so a member can't tell it from its disk.
+        fs::remove_file(copy.path().join(DIRECTORY).join("BIRTH")).unwrap();
+        copy
+    }
+
+    /// Kills a server, and copies its files, as `tar` does.
+    pub(super) async fn copy_files(&self, machine: usize) -> TempDir {
         self.kill(machine).await;
         let copy = tempfile::tempdir_in(&self.directory).unwrap();
         copy_directory(&self.data(machine), copy.path());

@@ -84,6 +84,12 @@ impl Leadership {
         self.has_joined.load(Ordering::Relaxed)
     }
 
+    /// Whether the log has all that the leader of `term` has committed.
+    pub(crate) fn has_all_committed(&self, term: u64) -> bool {
+        let committed = self.committed_index.load(Ordering::Relaxed);
+        self.has_joined() && self.applied_term() == term && self.last_entry().is_some_and(|(_, last)| last >= committed)
+    }
+
     /// Records the term in which this member is the leader; `None` if it is not the leader.
     pub(crate) fn record_election(&self, term: Option<u64>) {
         if term.is_some() {

@@ -9,6 +9,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use kvs_engine::Error;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::group_id::GroupId;
 use crate::base::lock::Lock as _;
 use crate::base::platform::random;
+use crate::storage::birth::Birth;
 use crate::storage::diverged;
 use crate::storage::mark::Mark;
 use crate::storage::stalls::Stalls;
@@ -141,6 +143,10 @@ pub(crate) struct LocalState {
     pub(crate) is_alone: bool,
     /// Set from the finding of damage until a copy has replaced the data.
     pub(crate) damaged: Mark,
+    /// Set while files of the store or the log are missing.
+    pub(crate) lacks_files: AtomicBool,
+    /// Whether the files were copied here, and no leader has accepted them since.
+    pub(crate) birth: Birth,
     /// Set from the finding that the member has [diverged] until it has left its group.
     pub(crate) diverged: Mark,
     /// See [`find_data_aside`](Self::find_data_aside). No I/O happens under this lock, or under the next one.
@@ -158,6 +164,8 @@ impl LocalState {
         let metadata = Mutex::new(metadata.unwrap_or_else(|| Metadata { node: random(), ..Metadata::default() }));
         Self {
             is_alone: false,
+            lacks_files: AtomicBool::new(false),
+            birth: Birth::read(&directory, METADATA_FILE),
             diverged: Mark::read(&directory, "DIVERGED"),
             data_aside: Mutex::default(),
             lack_of_room: Mutex::default(),
@@ -307,6 +315,12 @@ impl LocalState {
         let mut changed = self.metadata();
         change(&mut changed);
         changed.write(&self.directory)?;
+        // A member without a vote has acknowledged nothing.
+        if changed.vote.is_none() {
+            self.birth.accept()
+        } else {
+            self.birth.follow()
+        }
         *self.metadata.locked() = changed;
         Ok(())
     }

@@ -2,13 +2,15 @@
 //! message on a reserved channel, so it changes no data and needs no level.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 use kvs_engine::Clock;
 use kvs_protocol::archive::{Flush, Progress};
-use kvs_protocol::channels::{FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, STOPPING_NOTE};
+use kvs_protocol::channels::{
+    ADOPTION_NOTE, FLUSH_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, STOPPING_NOTE,
+};
 use kvs_protocol::events::{EventKind, RecentEvents};
 use kvs_protocol::hand_over::Probe;
 
@@ -19,6 +21,8 @@ use crate::storage::proposal::Message;
 const STOPPING_MS: u64 = 2_000;
 /// How long the note of a probe holds, in milliseconds. Its client repeats it much more often.
 const PROBE_MS: u64 = 3_000;
+/// How long the note of `adopt-shards` holds, in milliseconds.
+const ADOPTION_MS: u64 = 60_000;
 /// The maximum number of probes at the same time.
 const MAX_PROBES: usize = 8;
 
@@ -27,6 +31,8 @@ const MAX_PROBES: usize = 8;
 pub(crate) struct Notes {
     archive: ArcSwapOption<Progress>,
     is_forfeited: AtomicBool,
+    /// The time at which the consent of the last `adopt-shards` or `forfeit` ends.
+    adopts_until: AtomicU64,
     /// The address of each member that has announced its shutdown, and the time of its last note.
     stopping: Mutex<BTreeMap<String, u64>>,
     /// Each probe and the time of its last note, oldest first.
@@ -42,7 +48,11 @@ impl Notes {
         let record_event = |kind| self.events.record(at.saturating_sub(clock.lead_ms()), kind);
         match &channel[..] {
             PROGRESS_NOTE => self.archive.store(serde_json::from_slice(payload).ok().map(Arc::new)),
-            FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
+            FORFEIT_NOTE => {
+                self.is_forfeited.store(true, Ordering::Relaxed);
+                self.adopts_until.store(at + ADOPTION_MS, Ordering::Relaxed);
+            }
+            ADOPTION_NOTE => self.adopts_until.store(at + ADOPTION_MS, Ordering::Relaxed),
             STOPPING_NOTE => {
                 if let Ok(address) = serde_json::from_slice(payload) {
                     self.stopping.locked().insert(address, at);
@@ -96,6 +106,11 @@ impl Notes {
         let mut stopping = self.stopping.locked();
         stopping.retain(|_, at| now < *at + STOPPING_MS);
         stopping.keys().cloned().collect()
+    }
+
+    /// Whether a user has just said that this shard 0 replaces a former one. `now` is the time of the group.
+    pub(crate) fn adopts_shards(&self, now: u64) -> bool {
+        now < self.adopts_until.load(Ordering::Relaxed)
     }
 
     /// Whether a user has given up the keys of this shard, so that it may serve its slots without them.

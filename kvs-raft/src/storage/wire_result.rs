@@ -85,8 +85,11 @@ impl From<WireResult> for Result<Outcome> {
             WireResult::NoSpace => Err(Error::NoSpace),
             WireResult::NoLeader => Err(Error::NoLeader),
             WireResult::OutcomeUnknown => Err(Error::OutcomeUnknown),
-            WireResult::Failed(cause) if Refusal::of(&cause) == Some(Refusal::TooManyFiles) => Err(Error::TooManyFiles),
-            WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
+            WireResult::Failed(cause) => Err(match Refusal::of(&cause) {
+                Some(Refusal::TooManyFiles) => Error::TooManyFiles,
+                Some(Refusal::MissingFiles) => Error::MissingFiles,
+                _ => Error::io("the store's leader failed", std::io::Error::other(cause)),
+            }),
         }
     }
 }
@@ -133,6 +136,7 @@ mod tests {
             Err(Error::ReadOnly { reason: "connect to that store".into() }),
             Err(Error::NoSpace),
             Err(Error::TooManyFiles),
+            Err(Error::MissingFiles),
             Err(Error::OutcomeUnknown),
         ];
         for result in results {

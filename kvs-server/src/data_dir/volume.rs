@@ -1,5 +1,5 @@
 //! Polls the data directory of a running server for its free space and for missing files, and logs when another program
-//! removes or replaces files in it. Writes only one file: if only `identity.json` is missing, it is recreated.
+//! removes or replaces files in it. The store then refuses writes. Writes only one file: if only `identity.json` is missing, it is recreated.
 //!
 //! Invariants:
 //! * reading the last result never blocks. A separate thread queries the file system, because a query can hang while a
@@ -117,8 +117,11 @@ impl WatchedDataDir {
         let Some(opened) = &self.opened else { return VolumeState::default() };
         self.was_moved = is_moved(&self.path, opened, self.was_moved);
         // If the store can't list its missing files, for example after a failure, keep the previous list.
-        if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
+        if let Some(store) = self.store.upgrade()
+            && let Ok(mut missing) = store.missing_files()
+        {
             let has_all_data = missing.is_empty();
+            store.set_files_missing(!has_all_data);
             let is_missing = |identity: &Identity| !check_or_restore_identity(identity, &self.path, has_all_data);
             if !self.was_moved && self.identity.as_ref().is_some_and(is_missing) {
                 missing.push(self.path.join(IDENTITY_NAME));
@@ -138,7 +141,7 @@ impl WatchedDataDir {
             (None, Some(file)) => tracing::error!(
                 file = %file.display(),
                 missing = missing.len(),
-                "{}: {MISSING}; take a backup now, while this server still has the file open: {}",
+                "{}: {MISSING}; writes are refused; take a backup now, while this server still has the file open: {}",
                 file.display(),
                 self.command,
             ),

@@ -8,7 +8,9 @@ use kvs_commands::{Batch, wire_error};
 use kvs_engine::storage::Storage;
 use kvs_engine::{Backend, Error, Outcome};
 use kvs_protocol::archive::{ENTRIES_FILE, EntryName, LogRequest, PAGE_FILE, Page};
-use kvs_protocol::channels::{FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE};
+use kvs_protocol::channels::{
+    ADOPTION_NOTE, FORFEIT_NOTE, PROBE_NOTE, PROGRESS_NOTE, RESTORE_NOTE, SEAL_REQUEST, STOPPING_NOTE,
+};
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use serde::Serialize;
 use tokio::sync::Semaphore;
@@ -58,7 +60,10 @@ impl GroupLog {
 
     /// Writes the files of the response. Returns the index of the last applied entry.
     fn send(&self, request: &LogRequest, target: &dyn Storage) -> kvs_engine::Result<u64> {
-        let LogRequest { after, progress, seal, probe, restored } = request;
+        let LogRequest { after, progress, seal, probe, restored, adopt_shards } = request;
+        if *adopt_shards {
+            self.note(ADOPTION_NOTE, &())?;
+        }
         if let Some(probe) = probe {
             self.note(PROBE_NOTE, probe)?;
         }
@@ -79,7 +84,7 @@ impl GroupLog {
     /// Like [`note`](Self::note), but a full disk is no error.
     fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<()> {
         match self.note(channel, note) {
-            Ok(_) | Err(Error::NoSpace | Error::TooManyFiles) => Ok(()),
+            Ok(_) | Err(Error::NoSpace | Error::TooManyFiles | Error::MissingFiles) => Ok(()),
             Err(error) => Err(error),
         }
     }

@@ -62,6 +62,9 @@ fn log_acts(request: &LogRequest, session: &Session, peer: &Peer) {
     if let Some(to) = request.seal {
         audit::act(peer, "hand-over", None, &format!("hands the store over to {to}"));
     }
+    if request.adopt_shards {
+        audit::act(peer, "adopt-shards", None, "lets this shard 0 replace a former one");
+    }
     if let Some(keys) = request.restored {
         audit::act(peer, "restore", None, &format!("has restored {keys} keys"));
     }

@@ -51,6 +51,10 @@ async fn close_connections(shared: &Shared, stop: &Stop) {
 /// Chooses the server's exit result. A missing store file takes precedence over an engine failure, because a restart
 /// with missing files could create an empty store.
 pub(super) fn exit_result(volume: &Volume, engine: Result<(), Error>) -> Result<(), ServerError> {
+    if engine == Err(Error::MissingFiles) {
+        let advice = "the other members have all data; start the server again, and it gets a new copy from the leader";
+        return Err(ServerError::io("files of this member are missing", io::Error::other(advice)));
+    }
     let Some(file) = volume.state().missing.into_iter().next() else { return Ok(engine?) };
     if let Err(error) = engine {
         tracing::error!(%error, "the store failed while files were missing");

@@ -1,4 +1,4 @@
-//! A follower's clock is wrong for a moment. Only the leader's clock may decide when keys expire.
+//! A member's clock is wrong for a moment. Only the leader's clock decides when keys expire, and only if others agree.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use kvs_testing::take_permit;
@@ -88,4 +88,23 @@ fn a_followers_clock_that_is_ahead_is_reported_and_changes_no_expiry() {
 fn a_followers_clock_that_is_behind_is_reported_and_changes_no_expiry() {
     take_permit();
     until("the test runs without an election", || try_with_wrong_clock(-ERROR_SECONDS));
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
+fn a_step_of_the_leaders_clock_expires_keys_only_with_the_other_clocks() {
+    let members = Members::start();
+    members.wait_until_connected();
+    let [leader, follower, _] = members.by_role();
+    set(&members, leader, "before");
+
+    let offsets = std::array::from_fn(|number| if number == leader { ERROR_SECONDS.into() } else { 0 });
+    impair(&members, &[Impairment::ClockSeconds(offsets)]);
+    wait_for_offset(&members, leader, follower, -ERROR_SECONDS);
+    let end = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed() + TTL_SECONDS;
+    command(&members, follower, &["SET", "absolute", "v", "EXAT", &end.to_string()]);
+    assert_eq!([leader, follower].map(|it| wrong_expiries(&members, it, &["before", "absolute"])).concat(), [""; 0]);
+
+    impair(&members, &[Impairment::ClockSeconds([ERROR_SECONDS.into(); MEMBERS])]);
+    poll("the key expires", || (command(&members, follower, &["GET", "before"]) == Reply::Nil).then_some(()));
 }

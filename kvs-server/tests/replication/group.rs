@@ -311,6 +311,8 @@ impl Members {
         let copied = self
             .while_frozen(number, || Command::new("cp").arg("-aT").arg(self.data(number)).arg(copy.path()).status());
         assert!(copied.unwrap().success());
+        // A snapshot keeps the times of birth, so a member can't tell it from its disk.
+        std::fs::remove_file(copy.path().join("raft/BIRTH")).unwrap();
         copy
     }
 

@@ -22,6 +22,7 @@ mod impairments;
 mod large_requests;
 mod latency;
 mod members;
+mod missing_files;
 mod native;
 mod neighbours;
 mod network;

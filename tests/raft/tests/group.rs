@@ -24,8 +24,7 @@ pub(crate) struct Members {
     pub(crate) directory: TempDir,
     /// The member list that a member gets when it is opened.
     pub(crate) addresses: Vec<String>,
-    /// Whether the group already exists, so that members without data must not create an empty store. `open` passes
-    /// this value to the member as `Group::is_founded`.
+    /// Whether the group already exists, so that members without data must not create an empty store.
     pub(crate) is_founded: bool,
     /// The time of each member's machine, in milliseconds.
     pub(crate) times: Vec<Arc<AtomicU64>>,
@@ -83,7 +82,8 @@ impl Members {
 
     pub(crate) fn try_open_at(&mut self, number: usize, own: &str) -> Result<()> {
         let (members, secrets) = (self.addresses.clone(), vec![vec![7; 32]]);
-        let group = Group { members, own: own.to_owned(), secrets, is_founded: self.is_founded };
+        let reset_steps = Vec::from_iter(self.is_founded.then(|| "clear is_founded".to_owned()));
+        let group = Group { members, own: own.to_owned(), secrets, reset_steps };
         let time = Arc::clone(&self.times[number]);
         self.clocks[number] = Clock::new(move || time.load(Ordering::SeqCst));
         let options = Options { clock: self.clocks[number].clone(), ..Options::default() };

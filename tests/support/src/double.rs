@@ -223,4 +223,8 @@ impl<D: Double> Backend for Doubled<D> {
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         self.0.inner().missing_files()
     }
+
+    fn set_files_missing(&self, are_missing: bool) {
+        self.0.inner().set_files_missing(are_missing);
+    }
 }

@@ -81,6 +81,11 @@ pub(crate) async fn group_of(session: &mut Session) -> Result<u64, Error> {
     Ok(fetch(session, LogRequest::default(), |_| ()).await?.head.group)
 }
 
+/// Lets a shard 0 take over the shards of a former one.
+pub(crate) async fn consent_to_adoption(session: &mut Session) -> Result<(), Error> {
+    fetch(session, LogRequest { adopt_shards: true, ..LogRequest::default() }, |_| ()).await.map(drop)
+}
+
 /// Adds a restore of this many keys to the events of a group.
 pub(crate) async fn announce_restore(session: &mut Session, keys: u64) -> Result<(), Error> {
     fetch(session, LogRequest { restored: Some(keys), ..LogRequest::default() }, |_| ()).await.map(drop)

@@ -152,6 +152,8 @@ pub(super) struct WriteBuffer<W> {
     pub(super) requests: Requests,
     /// Set while a truncation or purge moves the end of the log.
     pub(super) blocks_appends: bool,
+    /// Set while the next start would not find the log.
+    pub(super) lacks_files: bool,
 }
 
 impl<W> WriteBuffer<W> {
@@ -174,6 +176,7 @@ impl<W> WriteBuffer<W> {
             policy: CommitPolicy::default(),
             requests: Requests::default(),
             blocks_appends: false,
+            lacks_files: false,
         }
     }
 

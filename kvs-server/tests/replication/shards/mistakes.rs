@@ -6,6 +6,7 @@ use kvs_protocol::shards::Slots;
 use super::start;
 use super::store::Store;
 use crate::replication::group::poll;
+use crate::support::Wire;
 use kvs_testing::resp::{bulk, is_error, ok};
 
 /// A store whose settings name the further shards of `other`.
@@ -40,7 +41,7 @@ fn an_empty_shard_0_reports_no_slots_until_it_serves() {
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
-fn a_restored_shard_0_takes_over_only_once_the_original_is_gone() {
+fn a_restored_shard_0_takes_over_only_with_consent_once_the_original_is_gone() {
     let live = start(2);
     let copy = borrowing_from(&live, 1);
     assert_eq!(live.connect(1).run("SET a 1"), ok());
@@ -54,6 +55,12 @@ fn a_restored_shard_0_takes_over_only_once_the_original_is_gone() {
     assert!(is_error(&copy.connect(0).run("SET b 1"), "CLUSTERDOWN "));
 
     live.kill_leader(0);
+    poll("the copy names the command", || copy.status(0).problem.filter(|problem| problem.contains("adopt-shards")));
+    assert!(is_error(&copy.connect(0).run("SET b 1"), "CLUSTERDOWN "));
+    assert_eq!(live.status(1).map.unwrap().shards[0].address, live.addrs[0][0].to_string());
+
+    let mut consenting = Wire::connect(copy.addrs[0][0]);
+    consenting.ask(r#"{"log":{"adoptShards":true},"shard":0}"#);
     poll("the copy has taken over", || (copy.status(0).slots == Slots::all()).then_some(()));
     assert_eq!(copy.connect(0).run("GET a"), bulk("1"));
 }
