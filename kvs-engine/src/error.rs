@@ -103,7 +103,7 @@ pub enum Error {
     TooManyFiles,
 
     /// Another program has removed, replaced or truncated files of the store. Reads and backups continue.
-    #[error("data files are missing, so a write would be lost: back up the store now, and restore that backup")]
+    #[error("data files are missing, so a write would be lost: copy the data out now, as the server's log says")]
     MissingFiles,
 
     /// The directory does not belong to this engine. The caller must choose the right engine or another directory.

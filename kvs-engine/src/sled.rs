@@ -323,8 +323,10 @@ impl Backend for SledEngine {
             length_by_name(&inner.storage, name, file.as_ref()).is_ok_and(|length| length.is_none())
         };
         let missing = inner.named_files.iter().filter(is_missing).map(|(name, _)| inner.storage.path(name));
+        // sled finds its blobs by their paths, so it can't follow a directory that was moved.
+        let blobs = Some(inner.dir.join("blobs")).filter(|blobs| blobs.try_exists().is_ok_and(|exists| !exists));
         // While the store is open, no other process can open the directory.
-        inner.while_open(|_| Ok(missing.collect()))
+        inner.while_open(|_| Ok(missing.chain(blobs).collect()))
     }
 
     fn set_files_missing(&self, are_missing: bool) {

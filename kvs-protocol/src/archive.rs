@@ -37,7 +37,7 @@ pub struct LogRequest {
     /// Tells all members that the client has restored this many keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<u64>,
-    /// Lets this shard 0 take over the shards of a former one at other addresses. The request holds for a minute.
+    /// Lets this shard 0 take over the shards of a former one at other addresses. The request holds for a few seconds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adopt_shards: bool,
 }

@@ -102,7 +102,7 @@ mod tests {
         "batch of 3 bytes is larger than the limit of 2 bytes",
         "too many open files: raise the limit of open files (ulimit -n, LimitNOFILE)",
         "this token has no permissions to run the 'keys' command",
-        "data files are missing, so a write would be lost: back up the store now, and restore that backup",
+        "data files are missing, so a write would be lost: copy the data out now, as the server's log says",
     ];
 
     #[test]

@@ -17,7 +17,7 @@ use kvs_engine::collection::Trim;
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Completion, Error, Observer, Operation, Options, Outcome, Result, SyncPolicy, Work};
+use kvs_engine::{Completion, Error, KvStore, Observer, Operation, Options, Outcome, Result, SyncPolicy, Work};
 use tokio::sync::Notify;
 
 use crate::base::platform::{Listener, may_queue};
@@ -49,7 +49,7 @@ pub struct Group {
     /// first secret, and accepts any of the secrets from other members. Without a secret, every client that can reach
     /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
-    /// If the group is known to have had data: what a user must do to start empty. If there is a step and all members
+    /// If the group is known to have had data: what a user must do to start empty. If any member has a step and all
     /// are empty, the first member in `members` reports an error instead of creating an empty store.
     pub reset_steps: Vec<String>,
 }
@@ -66,7 +66,7 @@ impl Member {
     /// Opens the member's files. Deletes data that can't be trusted, if the other members can replace it.
     ///
     /// # Errors
-    /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if another member is too old, the address
+    /// As [`KvStore::open_with`], and I/O errors if another member is too old, the address
     /// can't be used, or the data can't be trusted.
     pub(crate) async fn open(
         directory: &Path,
@@ -157,6 +157,14 @@ async fn open_files(
     local.change(|_| ()).map_err(failed("opening", &raft))?;
     let log_directory = raft.join(LOG_DIRECTORY);
     let open_log = || FramedLog::open(&log_directory, log_options(options));
+    // The log is created before the first vote. Opening it would hide its loss.
+    if local.metadata().vote().is_some() && !KvStore::is_in(&log_directory) {
+        tracing::error!(
+            "{} is missing, so this member may lack writes that it has acknowledged",
+            log_directory.display()
+        );
+        local.change(|metadata| metadata.is_outdated = true).map_err(failed("writing into", &raft))?;
+    }
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
         local.damaged.set(false).and_then(|()| local.diverged.set(false)).map_err(failed("writing into", &raft))?;
@@ -168,7 +176,8 @@ async fn open_files(
         }
     }
     let (log, metadata) = (open_log()?, local.metadata());
-    if log.last_sequence() == 0 && metadata.vote().is_some_and(|vote| vote.leader_id().voted_for == metadata.node) {
+    let is_founder = metadata.vote().is_some_and(|vote| vote.leader_id().voted_for == metadata.node);
+    if log.last_sequence() == 0 && is_founder && !metadata.is_outdated {
         // The member crashed while founding its group, before the first entry was durable. The founding starts again.
         local.leave_group(metadata.store, metadata.former_group).map_err(failed("leaving the group of", &raft))?;
         store.get().leave_group()?;

@@ -207,6 +207,7 @@ impl Node {
             has_group,
             group: store.group(),
             has_data: store.get().stats().keys > 0 || self.local().metadata().former_group.is_some(),
+            reset_steps: if has_group { Vec::new() } else { self.own.reset_steps.clone() },
             has_space: self.frontend.has_space(),
             members: self.own.members.clone(),
             is_damaged: self.local().damaged.is_set(),
@@ -239,7 +240,7 @@ impl Node {
         if let Some((address, _)) = contacts.find(|(_, it)| it.hello.group.as_ref().is_some_and(|id| id.replaces(&own)))
         {
             let cause =
-                format!("`recover` has replaced its group; empty this directory to join the group of {address}");
+                format!("`recover` has replaced its group; move this directory away to join the group of {address}");
             self.local().fail(Error::io(self.frontend.store.data.display().to_string(), io::Error::other(cause)));
         }
     }

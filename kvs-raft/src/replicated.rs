@@ -555,8 +555,7 @@ impl Backend for ReplicatedStore {
 
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         let Frontend { store, log, .. } = &*self.shared.frontend;
-        // Keep the list of the store after the member has closed.
-        Ok([store.get().missing_files()?, log.missing_files().unwrap_or_default()].concat())
+        Ok([store.get().missing_files()?, log.missing_files()?].concat())
     }
 
     fn set_files_missing(&self, are_missing: bool) {

@@ -109,6 +109,29 @@ impl DataDir {
         Ok(engine_of(&self.path)?.is_some())
     }
 
+    /// Whether the directory has the files of its engine or of a member, and not only an identity.
+    pub(crate) fn has_store(&self) -> bool {
+        match self.engine {
+            EngineName::Kvs => swap::has_data(&self.path),
+            EngineName::Sled => self.path.join("db").exists(),
+        }
+    }
+
+    /// Fails if the directory has the identity of a store, but not its data.
+    pub(crate) fn refuse_remains(&self) -> Result<(), ServerError> {
+        let identity = self.path.join(identity::IDENTITY_NAME);
+        if self.has_store() || !identity.exists() {
+            return Ok(());
+        }
+        let cause = format!(
+            "the files of the engine {} are missing in {}; put them back, or restore a backup; to start empty, move that \
+             directory away",
+            self.engine,
+            self.path.display()
+        );
+        Err(ServerError::io("the store has lost its data", std::io::Error::other(cause)))
+    }
+
     /// Fails if the directory of a KvsStore that has had data is empty.
     pub(crate) fn refuse_empty(&self) -> Result<(), ServerError> {
         if self.holds_data()? {

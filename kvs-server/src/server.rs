@@ -116,7 +116,8 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
         return Ok(());
     };
     if let Some((known, identity)) = known.zip(opened.identity.clone()) {
-        remember_when_ready(&server.runtime, opened.group_view(), move || known.remember(&identity));
+        let is_member = opened.replication.is_some();
+        remember_when_ready(&server.runtime, opened.group_view(), move || known.remember(&identity, is_member));
     }
     server.serve_store(store, opened, stop)
 }

@@ -126,3 +126,20 @@ fn a_mistyped_or_empty_variable_for_the_data_directory_is_refused() {
         assert!(code == Some(2) && log.contains("KVS_DATA_DIR"), "{code:?}: {log}");
     }
 }
+
+#[test]
+fn a_directory_with_only_the_remains_of_a_store_is_refused() {
+    let machine = Machine(tempdir().unwrap());
+    for engine in ["kvs", "sled"] {
+        let server = || machine.command(&["--addr", "127.0.0.1:0", "--engine", engine, "--data-dir", engine]);
+        write_and_stop(&mut server());
+        let is_data = |path: &PathBuf| {
+            path.ends_with("db") || path.ends_with("MANIFEST") || path.extension() == Some("log".as_ref())
+        };
+        let files = fs::read_dir(machine.path(engine)).unwrap().map(|file| file.unwrap().path());
+        files.filter(is_data).for_each(|file| fs::remove_file(file).unwrap());
+
+        let (code, _, log) = output(&mut server());
+        assert!(code == Some(74) && log.contains("are missing in"), "{engine}, {code:?}: {log}");
+    }
+}

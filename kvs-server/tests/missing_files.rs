@@ -208,3 +208,24 @@ fn a_moved_directory_loses_nothing_and_refuses_no_write() {
     let again = Process::start(here.path(), &["--data-dir", "moved"]);
     assert_eq!(Client::connect(again.addr).run("GET k"), bulk("v"));
 }
+
+#[test]
+fn a_directory_that_was_replaced_by_a_copy_takes_no_more_writes() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    fs::rename(here.path().join("kvs"), here.path().join("moved")).unwrap();
+    fs::create_dir(here.path().join("kvs")).unwrap();
+    fs::copy(here.path().join("moved/MANIFEST"), here.path().join("kvs/MANIFEST")).unwrap();
+    until("writes are refused", || is_error(&Client::connect(server.addr).run("SET k v"), "MISCONF").then_some(()));
+}
+
+#[test]
+fn sled_keeps_serving_reads_when_writes_meet_its_removed_directory() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &["--engine", "sled"]);
+    let mut client = Client::connect(server.addr);
+    assert_eq!(client.run("SET k v"), ok());
+    fs::remove_dir_all(here.path().join("sled")).unwrap();
+    until("writes are refused", || is_error(&client.run("SET later v"), "MISCONF data files").then_some(()));
+    assert_eq!(client.run("GET k"), bulk("v"));
+}

@@ -202,7 +202,11 @@ impl Files {
 impl Barrier for Files {
     /// Fsyncs the blobs that are new or have grown since the last call.
     fn prepare(&mut self) -> io::Result<()> {
-        let modified = fs::metadata(&self.blobs)?.modified()?;
+        let modified = match fs::metadata(&self.blobs) {
+            // Another program has removed the directory. A failure would end the process that has the only copy.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            found => found?.modified()?,
+        };
         if self.is_idle && self.last_modified == Some(modified) {
             return Ok(());
         }

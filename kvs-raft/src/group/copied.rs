@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why the member takes no part in the group.
 pub(crate) const WAITS: &str = "the files of this member are a copy, which may lack acknowledged writes, so it waits for the other members; start \
-     them. If one is lost for good, run `kvs-server recover` on the member with the highest `lastEntry` in /status";
+     them. If one has lost its data, run `kvs-server recover` on the member with the highest `lastEntry` in /status";
 
 /// Ends the restrictions once the member has all that a leader has committed.
 pub(crate) async fn accept(node: Arc<Node>) {

@@ -7,7 +7,7 @@
 //! * a new, restored or recovered group acknowledges no write before the other members vote. Only a single server that
 //!   grows into a group continues to write to one disk meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use kvs_engine::{Error, KvsEngine as _};
@@ -23,15 +23,15 @@ use crate::storage::store::GROUP_KEY;
 /// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
 /// all members are empty although the group has had data, the founder stops with a fatal error.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
-    let mut with_data = Vec::new();
+    let (mut with_data, mut reset_steps) = (Vec::new(), BTreeSet::new());
     for address in &node.own.members {
         let hello = node.request_hello(address).await?;
         if hello.has_group {
             // A group already exists. Its leader will add this member, unless the group has lost its majority.
             if node.hello().has_data {
                 return Err(format!(
-                    "{address} belongs to another group; to join it, empty this member's data directory; to keep this \
-                     member's data instead, as after a restore, empty those of all other members"
+                    "{address} belongs to another group; to keep this member's data, as after a restore or `recover`, move \
+                     the data directories of all other members away; to join that group instead, move this member's away"
                 ));
             }
             return Ok(());
@@ -40,16 +40,18 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
             return Err(format!("{address} has another list of members; all must have the same one"));
         }
         with_data.extend(hello.has_data.then_some(address));
+        reset_steps.extend(hello.reset_steps);
     }
     if let [first, second, ..] = with_data[..] {
-        return Err(format!("{first} and {second} have data; empty the data directory of all members but one"));
+        return Err(format!("{first} and {second} have data; move the data directories of all members but one away"));
     }
     if with_data.first().copied().or(node.own.members.first()) != Some(&node.own.address) {
         return Ok(());
     }
-    if with_data.is_empty() && !node.own.reset_steps.is_empty() {
-        let steps = node.own.reset_steps.join(", and ");
-        let advice = format!("mount their disks, or restore a backup; for an empty store, {steps}");
+    if with_data.is_empty() && !reset_steps.is_empty() {
+        let steps = Vec::from_iter(reset_steps).join(", and ");
+        let advice =
+            format!("mount their disks, or restore a backup; for an empty store, {steps}, and restart all members");
         node.local().fail(Error::io("all members have lost their data", io::Error::other(advice)));
         return Ok(());
     }

@@ -33,6 +33,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Replaces `CHECK_INTERVAL` while clients wait for the first majority.
 const FOUNDING_INTERVAL: Duration = Duration::from_millis(40);
 
+/// The advice for a member with foreign data. It deletes nothing.
+const WAYS_ON: &str = "to let it join, move its data directory away; to keep that data instead, as after a restore, move \
+                       those of all other members away";
+
 /// The [`Hello`] of each member that responds, by address.
 type Hellos = BTreeMap<String, Hello>;
 
@@ -145,7 +149,7 @@ fn find_lost_majority(node: &Node, members: &Membership) -> Option<String> {
     // A follower may know only an outdated membership, so the loss counts only while there is no leader.
     (2 * lost.len() > members.voter_ids().count() && node.own.liveness.is_outage()).then(|| {
         let lost = lost.join(", ");
-        format!("most members have lost their data ({lost}); run `recover` on the member with the newest data")
+        format!("most members have lost their data ({lost}); mount their disks, or if these are gone, run `recover` on the member with the newest data")
     })
 }
 
@@ -226,16 +230,13 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
 /// Returns an error if the member at `address` has data of its own that joining this group would overwrite.
 fn check_data(node: &Node, members: &Membership, address: &str, hello: &Hello) -> Result<(), String> {
     if let Some(other) = members.get_node(&hello.node).filter(|at| at.addr != address && address != node.own.address) {
-        return Err(format!("{address} has the data of the member {}; empty its data directory", other.addr));
+        return Err(format!("{address} has the data of the member {}; move its data directory away", other.addr));
     }
     if hello.group.is_some() && hello.group != node.frontend.store.group() {
-        return Err(format!("{address} has the data of another group; empty its data directory"));
+        return Err(format!("{address} has the data of another group, and may have its only copy; {WAYS_ON}"));
     }
     if hello.has_data && !hello.has_group {
-        return Err(format!(
-            "{address} has data that the group does not have; empty its data directory; to keep that data instead, as \
-             after a restore, empty those of all other members"
-        ));
+        return Err(format!("{address} has data that the group does not have; {WAYS_ON}"));
     }
     Ok(())
 }

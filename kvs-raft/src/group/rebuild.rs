@@ -172,8 +172,8 @@ impl Inspection<'_> {
         self.failed(io::Error::other(format!(
             "{change}. The data stays, because no leader with a majority of the other members responds. Start them, \
              and then this server, which gets a new copy. If most members have lost their data or changed their \
-             addresses, run `kvs-server recover` once, on the member with the newest data, and empty the data \
-             directories of all others"
+             addresses, run `kvs-server recover` once, on the member with the newest data, and move the data \
+             directories of all others away"
         )))
     }
 

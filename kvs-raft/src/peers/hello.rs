@@ -24,6 +24,9 @@ pub(crate) struct Hello {
     pub(crate) group: Option<GroupId>,
     /// Whether the member's store has keys, or the member has left a group with `recover`.
     pub(crate) has_data: bool,
+    /// See [`Group::reset_steps`](crate::Group::reset_steps). Only a member without a group sends them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) reset_steps: Vec<String>,
     /// Whether the member's disk has space for writes.
     pub(crate) has_space: bool,
     /// The list of members in the member's configuration.

@@ -99,3 +99,24 @@ fn the_only_member_serves_from_a_copy() {
         assert_eq!(count(servers, only).await, Some(2));
     });
 }
+
+#[test]
+fn a_member_without_its_log_does_not_start_beside_a_lagging_one() {
+    with_group(3, 2, async |servers, leader| {
+        let [victim, lagging] = [1, 2].map(|distance| (leader + distance) % 3);
+        servers.kill(lagging).await;
+        assert_eq!(count(servers, leader).await, Some(1));
+        servers.kill(leader).await;
+        servers.kill(victim).await;
+        std::fs::remove_dir_all(servers.data(victim).join("raft/log")).unwrap();
+
+        servers.start(lagging).await;
+        for _ in 0..2 {
+            assert!(servers.try_start(victim).await.unwrap_err().to_string().contains("recover"));
+        }
+        servers.start(leader).await;
+        pause_of_writes(servers, leader).await;
+        servers.wait_until_stable().await;
+        assert_eq!(servers.run(victim, Script::Read("count".to_owned())).await, number(1));
+    });
+}

@@ -165,7 +165,7 @@ impl LocalState {
         Self {
             is_alone: false,
             lacks_files: AtomicBool::new(false),
-            birth: Birth::read(&directory, METADATA_FILE),
+            birth: Birth::read(&directory, [METADATA_FILE, LOG_DIRECTORY]),
             diverged: Mark::read(&directory, "DIVERGED"),
             data_aside: Mutex::default(),
             lack_of_room: Mutex::default(),

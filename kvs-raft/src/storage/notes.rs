@@ -21,8 +21,9 @@ use crate::storage::proposal::Message;
 const STOPPING_MS: u64 = 2_000;
 /// How long the note of a probe holds, in milliseconds. Its client repeats it much more often.
 const PROBE_MS: u64 = 3_000;
-/// How long the note of `adopt-shards` holds, in milliseconds.
-const ADOPTION_MS: u64 = 60_000;
+/// How long the note of `adopt-shards` holds, in milliseconds. Its client repeats it. A shard 0 counts as gone only after
+/// a longer silence, so a command that has failed has no later effect.
+const ADOPTION_MS: u64 = 3_000;
 /// The maximum number of probes at the same time.
 const MAX_PROBES: usize = 8;
 
@@ -31,7 +32,7 @@ const MAX_PROBES: usize = 8;
 pub(crate) struct Notes {
     archive: ArcSwapOption<Progress>,
     is_forfeited: AtomicBool,
-    /// The time at which the consent of the last `adopt-shards` or `forfeit` ends.
+    /// The time at which the last note of `adopt-shards` ends.
     adopts_until: AtomicU64,
     /// The address of each member that has announced its shutdown, and the time of its last note.
     stopping: Mutex<BTreeMap<String, u64>>,
@@ -48,10 +49,7 @@ impl Notes {
         let record_event = |kind| self.events.record(at.saturating_sub(clock.lead_ms()), kind);
         match &channel[..] {
             PROGRESS_NOTE => self.archive.store(serde_json::from_slice(payload).ok().map(Arc::new)),
-            FORFEIT_NOTE => {
-                self.is_forfeited.store(true, Ordering::Relaxed);
-                self.adopts_until.store(at + ADOPTION_MS, Ordering::Relaxed);
-            }
+            FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
             ADOPTION_NOTE => self.adopts_until.store(at + ADOPTION_MS, Ordering::Relaxed),
             STOPPING_NOTE => {
                 if let Ok(address) = serde_json::from_slice(payload) {

@@ -33,6 +33,7 @@ struct Record {
     data_dir: String,
     /// See [`Identity::node_id`].
     node_id: String,
+    is_member: bool,
 }
 
 /// The place of the record of one data directory.
@@ -65,8 +66,8 @@ impl Known {
     }
 
     /// Records that the directory has the store with this identity.
-    pub(crate) fn remember(&self, identity: &Identity) {
-        let record = Record { data_dir: self.data.display().to_string(), node_id: identity.node_id.clone() };
+    pub(crate) fn remember(&self, identity: &Identity, is_member: bool) {
+        let record = Record { data_dir: self.data.display().to_string(), node_id: identity.node_id.clone(), is_member };
         if self.read().as_ref() == Some(&record) {
             return;
         }
@@ -89,8 +90,11 @@ impl Known {
 
 /// Fails if the directory of a server without replication is empty, although it has had a store.
 pub(crate) fn refuse_empty(data_dir: &DataDir, settings: &Settings) -> Result<(), ServerError> {
-    if settings.replication.is_some() || data_dir.holds_data()? {
+    if settings.replication.is_some() {
         return Ok(());
+    }
+    if data_dir.holds_data()? {
+        return data_dir.refuse_remains();
     }
     // Without the setting, it was the lost data that chose between these.
     let defaults = EngineName::ALL.iter().map(|engine| PathBuf::from(engine.as_str()));
@@ -109,10 +113,11 @@ pub(crate) fn refuse_empty(data_dir: &DataDir, settings: &Settings) -> Result<()
 /// If a member's directory has had another store than its present one: the step that lets it found an empty group. A
 /// member that has started empty has an identity, but has not been ready with it.
 #[cfg(feature = "replication")]
-pub(crate) fn reset_step_of_member(data_dir: &DataDir) -> Result<Option<String>, ServerError> {
-    let present = Identity::read(&data_dir.path)?.map(|identity| identity.node_id);
-    let has_lost_store = |known: &Known| known.read().is_some_and(|record| Some(record.node_id) != present);
-    Ok(Known::of(&data_dir.path).filter(has_lost_store).map(|known| known.reset_step()))
+pub(crate) fn reset_step_of_member(data_dir: &DataDir, is_first: bool) -> Result<Option<String>, ServerError> {
+    let present = Identity::read(&data_dir.path)?.map(|identity| identity.node_id).filter(|_| data_dir.has_store());
+    // A single server that joins a new group gives up its own store, unless it is the first member.
+    let is_lost = |record: Record| Some(record.node_id) != present && (record.is_member || is_first);
+    Ok(Known::of(&data_dir.path).filter(|known| known.read().is_some_and(is_lost)).map(|known| known.reset_step()))
 }
 
 fn state_directory() -> Option<PathBuf> {

@@ -64,7 +64,7 @@ impl Volume {
         let command = format!("kvs-client {arguments} --addr {addr}");
         let opened = File::open(&path).ok();
         let directory =
-            WatchedDataDir { path, opened, identity, store, command, was_moved: false, missing: Vec::new() };
+            WatchedDataDir { path, engine, opened, identity, store, command, was_moved: false, missing: Vec::new() };
         let volume = Arc::new(Self { directory: Mutex::new(directory), state: Mutex::default() });
         volume.refresh();
         let watched = Arc::downgrade(&volume);
@@ -97,6 +97,7 @@ impl Volume {
 /// The data directory of a running server.
 struct WatchedDataDir {
     path: PathBuf,
+    engine: EngineName,
     /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
     /// moved.
     opened: Option<File>,
@@ -121,7 +122,9 @@ impl WatchedDataDir {
             && let Ok(mut missing) = store.missing_files()
         {
             let has_all_data = missing.is_empty();
-            store.set_files_missing(!has_all_data);
+            // A move loses nothing, unless the next start finds another store at the path.
+            let is_replaced = self.was_moved && DataDir { path: self.path.clone(), engine: self.engine }.has_store();
+            store.set_files_missing(!has_all_data || is_replaced);
             let is_missing = |identity: &Identity| !check_or_restore_identity(identity, &self.path, has_all_data);
             if !self.was_moved && self.identity.as_ref().is_some_and(is_missing) {
                 missing.push(self.path.join(IDENTITY_NAME));

@@ -133,12 +133,11 @@ fn both_sides_name_both_choices_if_a_member_has_data_of_its_own() {
     members.listed.store(MEMBERS, Ordering::SeqCst);
     members.start_one(0);
 
-    for (member, choice) in [(0, "empty this member's data directory"), (members.leader(), "empty its data directory")]
-    {
+    for (member, choice) in [(0, "move this member's away"), (members.leader(), "move its data directory away")] {
         let problem = poll("the member names the conflict", || {
             members.status(member)["problem"].as_str().filter(|text| text.contains("empty")).map(str::to_owned)
         });
-        assert!(problem.contains(choice) && problem.contains("restore, empty those of all other members"), "{problem}");
+        assert!(problem.contains(choice) && problem.contains("of all other members away"), "{problem}");
     }
 
     (1..MEMBERS).for_each(|number| members.take(number).kill());

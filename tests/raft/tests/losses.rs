@@ -154,8 +154,10 @@ fn a_store_without_keys_can_be_recovered() {
 #[test]
 fn no_empty_store_is_created_after_all_members_lose_their_data() {
     let mut members = Members::new(3);
+    // Only the last member remembers the store.
+    (0..2).for_each(|number| members.open(number));
     members.is_founded = true;
-    (0..3).for_each(|number| members.open(number));
+    members.open(2);
     wait_for("the first member fails", || members.store(0).fatal().is_some());
     assert_eq!(members.store(1).get("key"), Err(Error::NoLeader));
 }

@@ -22,6 +22,10 @@ fn wait_for_refusal(store: &Store) {
     poll("the other store's shard is refused", || store.status(0).problem.filter(is_refusal));
 }
 
+fn consent(store: &Store) {
+    Wire::connect(store.addrs[0][0]).ask(r#"{"log":{"adoptShards":true},"shard":0}"#);
+}
+
 #[test]
 fn an_empty_shard_0_reports_no_slots_until_it_serves() {
     let store = Store::new(1, None);
@@ -54,14 +58,17 @@ fn a_restored_shard_0_takes_over_only_with_consent_once_the_original_is_gone() {
     assert_eq!(live.connect(1).run("GET a"), bulk("1"));
     assert!(is_error(&copy.connect(0).run("SET b 1"), "CLUSTERDOWN "));
 
+    // A consent while the original runs has no later effect.
+    consent(&copy);
     live.kill_leader(0);
     poll("the copy names the command", || copy.status(0).problem.filter(|problem| problem.contains("adopt-shards")));
     assert!(is_error(&copy.connect(0).run("SET b 1"), "CLUSTERDOWN "));
     assert_eq!(live.status(1).map.unwrap().shards[0].address, live.addrs[0][0].to_string());
 
-    let mut consenting = Wire::connect(copy.addrs[0][0]);
-    consenting.ask(r#"{"log":{"adoptShards":true},"shard":0}"#);
-    poll("the copy has taken over", || (copy.status(0).slots == Slots::all()).then_some(()));
+    poll("the copy has taken over", || {
+        consent(&copy);
+        (copy.status(0).slots == Slots::all()).then_some(())
+    });
     assert_eq!(copy.connect(0).run("GET a"), bulk("1"));
 }
 
