@@ -26,6 +26,7 @@ mod output;
 mod providers;
 mod readme;
 mod redis_tls;
+mod rotation;
 mod secrets;
 mod security;
 mod shard_backups;

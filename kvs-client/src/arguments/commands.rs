@@ -131,7 +131,7 @@ pub(crate) struct BackupFlags {
     /// If DIR is a complete backup already, verify and report it instead of failing
     #[arg(long, env = "KVS_BACKUP_REUSE", value_parser = BoolishValueParser::new())]
     pub(crate) reuse: bool,
-    /// Once the new backup is complete, remove this older backup from the parent directory of DIR; can be repeated
+    /// Once the new backup is complete, remove this older backup of the same store from the parent directory of DIR; can be repeated
     #[arg(long, value_name = "NAME", env = "KVS_BACKUP_REMOVE", value_delimiter = ',')]
     pub(crate) remove: Vec<String>,
     /// Write the result, or the error, as one JSON object into this file

@@ -2,7 +2,8 @@
 //! store from it. The command also writes DIR.sha256 and the file of `--termination-log`, and deletes the older backups
 //! that `--remove` names. Only the modules `directory` and `bucket` depend on the kind of DIR.
 //!
-//! Invariant: an older backup is removed only after the new backup is complete.
+//! Invariant: an older backup is removed only after the new backup is complete, and only if both are of the same store.
+//! A KvsBackup that a user has written may also remove those of other stores.
 
 pub(crate) mod archived;
 mod bucket;
@@ -28,6 +29,7 @@ use crate::output::{Output, print_info};
 use crate::transfer::files::{ignore_missing, with_suffix};
 
 use existing::{CompletedBackup, exists};
+use job::Caller;
 use partial::PartialBackup;
 
 /// How often a backup is begun if the server cancels it. A burst of writes passes, but a slow target stays slow.
@@ -48,7 +50,17 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
     };
     let text =
         format!("backed up into {name}: {files} files of {bytes} bytes; `kvs-server restore --from {name} {advice}");
-    output.report(&text, &json!(backup))
+    output.report(&text, &json!(backup))?;
+
+    // A Job reports the kept backups in its termination message, and a failed Job would be repeated.
+    if backup.kept.is_empty() || Caller::find() != Caller::User {
+        return Ok(());
+    }
+    Err(Error::Condition(format!(
+        "kept {}, which may be the last backup of another store; if this store has lost its data, restore that backup; \
+         otherwise delete it by hand when you no longer need its data",
+        backup.kept.join(", ")
+    )))
 }
 
 /// Downloads a backup or finds an existing one. Then removes the older backups that `--remove` names.
@@ -86,13 +98,23 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         backup
     };
     for name in &flags.remove {
-        if job::is_set(job::SAME_STORE) && existing::is_of_another_store(location, name, backup.store_id.as_deref())? {
+        if must_keep(location, name, &backup)? {
             backup.kept.push(name.clone());
         } else {
             existing::remove(location, name)?;
         }
     }
     Ok(backup)
+}
+
+/// Whether the backup `name` stays beside the `new` one, although `--remove` names it.
+fn must_keep(location: &Location, name: &str, new: &CompletedBackup) -> Result<bool, Error> {
+    match Caller::find() {
+        Caller::KvsBackup => return Ok(false),
+        Caller::User => existing::refuse_other_files(location, name)?,
+        Caller::Schedule => {}
+    }
+    existing::is_of_another_store(location, name, new.store_id.as_deref())
 }
 
 /// Repeats a backup that the server has cancelled because writes needed its space.

@@ -118,14 +118,21 @@ pub(super) fn check_name(new: &Location, name: &str) -> Result<(), Error> {
 /// not an error.
 pub(super) fn remove(new: &Location, name: &str) -> Result<(), Error> {
     check_name(new, name)?;
+    refuse_other_files(new, name)?;
     let old = new.parent().join(name);
-    if exists(&old)? && !is_backup(&old)? {
-        return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
-    }
     match &old {
         Location::Local(path) => directory::remove(path),
         Location::Remote(object) => bucket::remove(object).map_err(|error| cannot_write(old.shown(), &error)),
     }
+}
+
+/// Fails if `name` exists beside the backup `new`, and is not a backup.
+pub(super) fn refuse_other_files(new: &Location, name: &str) -> Result<(), Error> {
+    let old = new.parent().join(name);
+    if exists(&old)? && !is_backup(&old)? {
+        return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
+    }
+    Ok(())
 }
 
 /// Whether a location is a directory with a file list or a checksum file.

@@ -4,8 +4,7 @@
 //! The Job runs the client from the store's image, which may be older than the operator. An older client rejects an
 //! unknown flag but ignores an unknown environment variable, so the Job passes these options as environment variables.
 //!
-//! Invariants: the backup of an earlier KvsBackup is never changed, and never stands in for one of the same data. With
-//! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
+//! Invariant: the backup of an earlier KvsBackup is never changed, and never stands in for one of the same data.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -20,18 +19,42 @@ use serde_json::Value;
 use crate::connection::session::Session;
 use crate::error::{Error, cannot_read, cannot_write};
 
-/// If this variable is `true`, the client looks for [`backup_of_former_store`].
+/// The Job of a KvsBackup without a schedule sets this variable to `true`. The client then looks for
+/// [`backup_of_former_store`].
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// The Job sets this variable to `true` if the store can't be backed up. The client can then only report an existing
 /// backup.
 pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
-/// If this variable is `true`, `--remove` keeps backups of other stores.
-pub(super) const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
+/// The Job of a scheduled KvsBackup sets this variable to `true`.
+const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 /// The `namespace/name` of the store. An earlier backup of another store is never reported.
 const STORE: &str = "KVS_BACKUP_OF_STORE";
 
 /// The name of a backup's directory ends with this many digits of the KvsBackup's uid.
 const UID_DIGITS: usize = 8;
+
+/// Who runs the command. That decides what happens to a backup of another store that `--remove` names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caller {
+    /// The backup stays, and the command fails.
+    User,
+    /// The backup stays, and the schedule reports it.
+    Schedule,
+    /// The backup is removed, because a user has named it in `spec.replaces`.
+    KvsBackup,
+}
+
+impl Caller {
+    pub(super) fn find() -> Self {
+        if is_set(SAME_STORE) {
+            Self::Schedule
+        } else if is_set(REPORT_EXISTING) {
+            Self::KvsBackup
+        } else {
+            Self::User
+        }
+    }
+}
 
 /// Whether the Job has set this option. Without a Job, all options are unset.
 pub(super) fn is_set(option: &str) -> bool {
