@@ -13,6 +13,7 @@ mod archive;
 pub(crate) mod bucket;
 pub mod build;
 pub mod checked;
+mod claim_marks;
 mod claim_metadata;
 pub(crate) mod client_pod;
 mod collect;

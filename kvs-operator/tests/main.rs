@@ -12,6 +12,7 @@ mod fitting_in;
 mod going_back;
 mod golden;
 mod group;
+mod lost_parts;
 mod old_release;
 mod old_template;
 mod pods;

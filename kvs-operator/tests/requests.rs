@@ -3,6 +3,7 @@
 
 use kube::api::DynamicObject;
 use kube::runtime::watcher::Event;
+use kvs_resources::names;
 use serde_json::{Value, from_value, json};
 
 use crate::reconcile::{Fixture, PODS, SET, STORE, condition};
@@ -53,8 +54,15 @@ async fn an_unchanged_reconcile_only_reads_the_stateful_set_the_pods_the_pvcs_an
         assert_eq!(Fixture::watched(spec).await.requests().await, LIVE_READS, "{spec}");
     }
 
-    let of_others = ["GET persistentvolumeclaims", "GET persistentvolumeclaims", "GET secrets", "GET deployments"];
-    assert_eq!(Fixture::watched("{replicas: 3}").await.requests().await, [&LIVE_READS[..], &of_others].concat());
+    let group = Fixture::watched("{replicas: 3}").await;
+    for name in ["data-orders-0", "data-orders-1", "data-orders-2"] {
+        let metadata = json!({"name": name, "labels": {names::STORE: "orders"}, "annotations": {names::MEMBERS: "3"}});
+        group
+            .server
+            .put(&format!("/api/v1/namespaces/shop/persistentvolumeclaims/{name}"), json!({"metadata": metadata}));
+    }
+    group.reconcile().await.unwrap();
+    assert_eq!(group.requests().await, [&LIVE_READS[..], &["GET secrets", "GET deployments"]].concat());
 
     let archived = Fixture::watched("{archive: {target: {persistentVolumeClaim: {claimName: backups}}}}").await;
     let requests = archived.requests().await;

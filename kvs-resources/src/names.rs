@@ -29,8 +29,8 @@ pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
 /// The StatefulSet annotation that holds a hash of the pod template and of all other settings whose change restarts the
 /// pods.
 pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
-/// The annotation that holds a replicated store's number of pods. It is set on the StatefulSet and on the first
-/// member's PVC.
+/// The annotation that holds a replicated store's number of pods. It is set on the StatefulSet and on each member's
+/// PVC. Its value is `former` on the PVC of a removed member, and `single` on that of a single server.
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 /// The annotation that marks a StatefulSet once its members have formed their Raft group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
@@ -38,7 +38,7 @@ pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
 pub const HAS_DATA: &str = "kvs.aryavarth.io/has-data";
 /// The annotation of a KvsStore whose `auth` the operator has written.
 pub const DEFAULT_TOKEN: &str = "kvs.aryavarth.io/default-token";
-/// The annotation that records a completed restore on the first member's PVC.
+/// The annotation that records a completed restore on each member's PVC.
 pub const RESTORED: &str = "kvs.aryavarth.io/restored";
 /// The pod label in which Kubernetes records the revision of the pod's template.
 pub const REVISION: &str = "controller-revision-hash";
@@ -55,6 +55,8 @@ pub const BACKUP_SCHEDULE: &str = "kvs.aryavarth.io/backup-schedule";
 /// The annotation that holds a KvsBackup's scheduled time.
 pub const SCHEDULED_AT: &str = "kvs.aryavarth.io/scheduled-at";
 
+/// The numbers of members that a spec may ask for, in ascending order.
+pub const GROUP_SIZES: [u8; 3] = [1, 3, 5];
 /// The maximum number of members in a store. Each pod's ordinal is lower than this number.
 pub const MOST_MEMBERS: u8 = 9;
 

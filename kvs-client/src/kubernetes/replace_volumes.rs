@@ -23,7 +23,6 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Resource};
-use kvs_resources::names::FOUNDED;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -139,8 +138,7 @@ async fn void_other_checks(cluster: &Cluster, survey: &Survey) -> Result<Option<
     let mut claims: Vec<Value> = survey.members.iter().map(|member| member.claim.clone()).collect();
     for claim in claims.iter_mut().filter(|claim| !claim.is_null()) {
         let version = &claim["metadata"]["resourceVersion"];
-        let annotations = json!({CHECKED: version, FOUNDED: survey.set["metadata"]["annotations"][FOUNDED]});
-        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "annotations": annotations}}));
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "annotations": {CHECKED: version}}}));
         let patched = cluster.call(PATCH, unless_changed(api.patch(name_of(claim), &parameters, &patch))).await?;
         let Some(patched) = patched else { return Ok(None) };
         *claim = json(patched);

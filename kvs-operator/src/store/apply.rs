@@ -27,7 +27,7 @@ use super::observe::Observed;
 use super::restarts::next_restart;
 use super::validate::ValidStore;
 use super::volumes::{self, VolumeExpansion};
-use super::{claim_metadata, members_secret, restore_mark};
+use super::{claim_marks, claim_metadata, members_secret, restore_mark};
 use crate::crd::RolloutMode;
 use crate::error::Error;
 use crate::names;
@@ -109,6 +109,7 @@ impl Applier<'_> {
             }
         }
         self.remove_unwanted(&manifests).await?;
+        self.mark_claims().await?;
         self.update_claims().await?;
         self.restart_next().await
     }
@@ -209,6 +210,21 @@ impl Applier<'_> {
         Ok(())
     }
 
+    /// Records the group on the PVCs. The last PVC comes first, so that a removed member is marked as former before any
+    /// PVC records the smaller group.
+    async fn mark_claims(&mut self) -> Result<(), Error> {
+        let Observed { claims, further_claims, stateful_set, .. } = &mut self.observed;
+        let Some(set) = stateful_set.as_ref().filter(|_| !self.store.is_paused()) else { return Ok(()) };
+
+        let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);
+        for claim in claims.iter_mut().chain(further_claims).rev() {
+            if let Some(patch) = claim_marks::patch(set, claim) {
+                *claim = objects.merge(&claim.name_any(), &patch).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Patches the labels, the owner reference, the annotations and the size of the members' PVCs.
     async fn update_claims(&mut self) -> Result<(), Error> {
         let Observed { claims, stateful_set, pods, source, .. } = &mut self.observed;
@@ -229,12 +245,7 @@ impl Applier<'_> {
             if let Some(patch) = volumes::owner_patch(self.store, stateful_set.as_ref(), pods, claim) {
                 *claim = objects.merge(&name, &patch).await?;
             }
-            if let Some(patch) = volumes::members_patch(self.store, claim) {
-                *claim = objects.merge(&name, &patch).await?;
-            }
-            if let Some(patch) =
-                restored.as_ref().and_then(|from| restore_mark::patch(&self.store.name, from, pods, claim))
-            {
+            if let Some(patch) = restored.as_ref().and_then(|from| restore_mark::patch(from, pods, claim)) {
                 *claim = objects.merge(&name, &patch).await?;
             }
             let Some(expansion) = VolumeExpansion::find(self.store, claim) else { continue };

@@ -12,7 +12,7 @@ use crate::pod_layout::SERVER_CONTAINER;
 /// The server flag that lists the addresses of all members.
 pub(super) const MEMBERS_FLAG: &str = "--replication-members";
 
-/// Reads a replicated store's pod count from the annotation `names::MEMBERS`. `object` is the StatefulSet or the first
+/// Reads a replicated store's pod count from the annotation `names::MEMBERS`. `object` is the StatefulSet or a
 /// member's PVC. Both keep the annotation while the store is hibernated. The PVC's annotation also outlives the store.
 pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()

@@ -76,6 +76,8 @@ pub struct Reports {
     /// Whether at least one member can serve requests. A member of a replicated store can serve only if it reports a
     /// leader.
     pub is_serving: bool,
+    /// The pods of the members that report neither a group nor a key.
+    pub empty_members: Vec<String>,
     /// Whether a member has recently refused a missing or wrong token.
     pub refuses_clients: bool,
     /// The version of each server that has ever responded, by the name of its pod.
@@ -133,6 +135,10 @@ impl Member {
             refuses_clients: false,
             release: None,
         }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| !view.has_group() && !view.has_keys)
     }
 
     fn is_serving(&self) -> bool {
@@ -256,6 +262,7 @@ impl MemberPoller {
             full_volumes: members.iter().filter(|member| member.is_full).map(|member| member.pod.clone()).collect(),
             group: leader.map(|view| view.group.clone()),
             is_serving: members.iter().any(Member::is_serving),
+            empty_members: members.iter().filter(|member| member.is_empty()).map(|member| member.pod.clone()).collect(),
             refuses_clients: members.iter().any(|member| member.refuses_clients),
             releases: members.iter().filter_map(|member| Some((member.pod.clone(), member.release.clone()?))).collect(),
         };

@@ -9,20 +9,26 @@
 //! * There are at least as many pods as group members, so that a quorum can always respond.
 //! * A replicated store stays replicated, even with one member. If all its volumes are lost, the store fails instead of
 //!   starting without data.
+//! * Unless a store has served as a single server, it starts all members that may have data on their PVCs. The first
+//!   member can then create an empty group only after all others have reported that they are empty.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
+use kvs_resources::advice::SET_ASIDE;
 
-use super::group::{self, member_list, recorded_pods};
+use super::claim_marks::{CurrentClaims, is_former};
+use super::group::{self, is_replicated, member_list, recorded_pods};
 use super::observed::Observed;
 use super::old_release;
 use super::restore::BootstrapSource;
+use super::restore_mark::{staying_claims, stays};
 use super::validate::ValidStore;
-use crate::crd::RolloutMode;
+use crate::crd::{KvsStore, RolloutMode};
 use crate::diagnosis::is_ready;
 use crate::names;
+use crate::problem::Problem;
 
 /// The server flag that lists the addresses of all members.
 pub(crate) const MEMBERS_FLAG: &str = group::MEMBERS_FLAG;
@@ -59,11 +65,7 @@ pub(super) fn has_overlong_addresses(store: &ValidStore) -> bool {
 
 /// The number of members that `MEMBERS_FLAG` lists in a StatefulSet's pod template; `None` if the flag is absent.
 fn listed(set: &StatefulSetSpec) -> Option<u8> {
-    listed_in(set.template.spec.as_ref()?)
-}
-
-fn listed_in(pod: &PodSpec) -> Option<u8> {
-    u8::try_from(member_list(pod)?.split(',').count()).ok()
+    u8::try_from(member_list(set.template.spec.as_ref()?)?.split(',').count()).ok()
 }
 
 /// Sets the numbers of pods and group members for the next step towards `spec.replicas`.
@@ -71,36 +73,37 @@ fn listed_in(pod: &PodSpec) -> Option<u8> {
 pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let set = observed.stateful_set.as_ref();
     let live = set.and_then(|set| set.spec.as_ref());
-    let first_claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim(&store.name, 0));
-    // While volumes are replaced, the StatefulSet and the first PVC can both be missing.
-    let orphaned = observed.orphans().filter_map(|pod| listed_in(pod.spec.as_ref()?)).max();
-    let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods)).or(orphaned);
+    let is_founded = observed.reports.group.is_some() || observed.is_marked_founded();
+    let has_data = observed.reports.is_serving || observed.is_marked_with_data();
+    let size_on_volumes = CurrentClaims::among(observed.all_claims()).group_size();
+
     // While the live template is kept, new pods get its member list, so that list must not change.
     let is_paused = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let is_held = is_paused || old_release::of_group(&store, observed).is_some();
-    let (members, group) = match (live, live.and_then(listed), noted) {
-        // A deleted store left PVCs that still hold the state of its Raft group. Start all members of that group.
-        (None, _, Some(noted)) => (noted, Some(noted)),
-        (Some(live), Some(listed), _) => {
+    let (members, group) = match live.and_then(listed) {
+        Some(listed) => {
             // Keep the member list of a hibernated store, because its members must start before they can change the
             // membership.
-            let is_hibernated = live.replicas == Some(0);
+            let is_hibernated = live.is_some_and(|live| live.replicas == Some(0));
             let is_kept = is_held || is_hibernated || depends_on_leaving_member(&store, observed);
             let group = if is_kept { listed } else { store.members };
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
-            (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
+            let pods = set.and_then(recorded_pods).or(size_on_volumes).unwrap_or(listed);
+            (if is_done { group } else { pods.max(group) }, Some(group))
         }
-        // Run one unreplicated member while the rollout is paused, a restore is pending, or PVCs of a deleted store
-        // remain. In a restore, this member restores the backup, and the others later replicate its data.
-        _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
-        _ => (store.members, store.group),
+        // In a restore, one unreplicated member restores the backup, and the others later replicate its data.
+        None if is_held || is_restoring(observed) => (1, None),
+        None if let Some(size) = size_on_volumes.filter(|_| !is_single_server(observed)) => (size, Some(size)),
+        None if is_founded => (store.members, Some(store.members)),
+        None if former_claims(&store.name, observed).next().is_some() => (1, None),
+        None => (store.members, store.group),
     };
-    let is_founded = observed.reports.group.is_some()
-        || set.is_some_and(|set| set.annotations().contains_key(names::FOUNDED))
-        || orphaned.is_some() && observed.claims.iter().any(|claim| claim.annotations().contains_key(names::FOUNDED));
-    let has_data =
-        observed.reports.is_serving || set.is_some_and(|set| set.annotations().contains_key(names::HAS_DATA));
     ValidStore { members, group, is_founded, has_data, ..store }
+}
+
+/// Whether the data of a store is known to be that of one unreplicated server.
+fn is_single_server(observed: &Observed) -> bool {
+    observed.is_marked_with_data() || observed.pods.iter().any(|pod| is_ready(pod) && !is_replicated(pod))
 }
 
 /// Whether a scale-down removes this pod.
@@ -109,14 +112,27 @@ pub(super) fn is_leaving(store: &ValidStore, pod: &Pod) -> bool {
     (group.unwrap_or(*members)..*members).any(|ordinal| pod.name_any() == names::member(name, ordinal))
 }
 
-/// Whether a member that a scale-down would remove is ready, while one that would stay is not. That one may have lost its
-/// volume, and with the shorter list it could no longer get the data.
+/// Whether a member that a scale-down would remove may have the data, while one that would stay is not ready. That one
+/// may have lost its volume. With the shorter list it could no longer get the data, and might create an empty group.
 fn depends_on_leaving_member(store: &ValidStore, observed: &Observed) -> bool {
     let serves = |ordinal| {
         let name = names::member(&store.name, ordinal);
         observed.pods.iter().any(|pod| pod.name_any() == name && is_ready(pod))
     };
-    !(0..store.members).all(serves) && (store.members..names::MOST_MEMBERS).any(serves)
+    let may_have_data =
+        |ordinal| serves(ordinal) || may_have_adopted_data(&names::member(&store.name, ordinal), observed);
+    !(0..store.members).all(serves) && (store.members..names::MOST_MEMBERS).any(may_have_data)
+}
+
+/// Whether a member has a volume that its StatefulSet has not made, and has not reported that volume as empty.
+fn may_have_adopted_data(member: &str, observed: &Observed) -> bool {
+    let claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim_of_member(member));
+    let Some((claim, set)) = claim.zip(observed.stateful_set.as_ref()) else { return false };
+
+    let is_hand_made = claim.labels().get(names::MANAGED_BY).is_none_or(|by| by != names::OPERATOR);
+    let is_bound = claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some());
+    let is_adopted = is_hand_made || is_bound && claim.creation_timestamp() < set.creation_timestamp();
+    is_adopted && !observed.reports.empty_members.iter().any(|pod| pod == member)
 }
 
 fn is_restoring(observed: &Observed) -> bool {
@@ -132,6 +148,24 @@ pub(crate) fn former_claims<'a>(
     let has_group = observed.stateful_set.as_ref().and_then(|set| listed(set.spec.as_ref()?)).is_some();
     let first = names::claim(store, 0);
     observed.claims.iter().filter(move |claim| !has_group && claim.name_any() != first)
+}
+
+/// Refuses a new store whose members would start on the old data of removed members, and on no current data.
+pub(super) fn refuse_former_claims(store: &KvsStore, observed: &Observed) -> Option<Problem> {
+    let has_group = staying_claims(store, observed).group_size().is_some();
+    if observed.stateful_set.is_some() || observed.has_served() || has_group {
+        return None;
+    }
+
+    let former = observed.claims.iter().find(|claim| is_former(claim) && stays(claim, store, None))?;
+    let message = format!(
+        "PVC {} has the old data of a removed member, and no PVC has the current data of its group; to start without the \
+         old data, give the store another name, or set the volumes of the removed members aside: see {SET_ASIDE}; to \
+         continue with the old data, remove the annotation {} from their PVCs",
+        former.name_any(),
+        names::MEMBERS
+    );
+    Some(Problem::blocks("VolumeNotEmpty", message))
 }
 
 #[cfg(test)]
@@ -154,11 +188,24 @@ mod tests {
     }
 
     #[test]
-    fn a_group_stays_founded_without_its_stateful_set_its_first_pvc_and_a_leader() {
+    fn a_group_on_adopted_volumes_shrinks_only_if_the_leaving_members_are_empty() {
         let World { valid, mut observed, .. } = World::new(&["new"; 3], None);
-        let claim = json!({"metadata": {"name": "data-orders-1", "annotations": {names::FOUNDED: "true"}}});
-        (observed.stateful_set, observed.claims) = (None, vec![serde_json::from_value(claim).unwrap()]);
-        let next = next_members(valid, &observed);
-        assert_eq!((next.members, next.group, next.is_founded), (3, Some(3), true));
+        let spec = json!({"replicas": 3, "selector": {}, "template": {"spec": observed.pods[0].spec}});
+        let set = json!({"metadata": {"creationTimestamp": "2026-03-01T12:00:00Z"}, "spec": spec});
+        observed.stateful_set = serde_json::from_value(set).unwrap();
+        let mut group = |created: &str, volume: Option<&str>, empty_members: &[&str]| {
+            let labels = json!({names::MANAGED_BY: names::OPERATOR});
+            let metadata = json!({"name": "data-orders-2", "labels": labels, "creationTimestamp": created});
+            let claim = json!({"metadata": metadata, "spec": {"volumeName": volume}});
+            observed.claims = vec![serde_json::from_value(claim).unwrap()];
+            observed.reports.empty_members = empty_members.iter().map(ToString::to_string).collect();
+            next_members(ValidStore { members: 1, ..valid.clone() }, &observed).group
+        };
+
+        let (earlier, later) = ("2026-03-01T11:00:00Z", "2026-03-01T12:00:01Z");
+        assert_eq!(group(earlier, Some("volume"), &["orders-0", "orders-1"]), Some(3));
+        assert_eq!(group(earlier, Some("volume"), &["orders-2"]), Some(1));
+        assert_eq!(group(earlier, None, &[]), Some(1), "the member has never had a volume");
+        assert_eq!(group(later, Some("volume"), &[]), Some(1), "a new store whose pods can't start");
     }
 }

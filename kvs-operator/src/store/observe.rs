@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use kube::ResourceExt;
 use tokio::sync::watch;
 
@@ -19,7 +19,7 @@ use super::memory::Memory;
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
 use super::validate::ValidStore;
-use super::{restore_if_empty, restore_mark};
+use super::{members, restore_if_empty, restore_mark};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
@@ -58,23 +58,68 @@ impl Observer {
         let mut pods = self.cluster.objects::<Pod>(&namespace).list(&names::selector(&name)).await?;
         pods.retain(|pod| (0..names::MOST_MEMBERS).any(|ordinal| pod.name_any() == names::member(&name, ordinal)));
         let before = stateful_set.as_ref().and_then(recorded_pods).unwrap_or(1);
-        let members = valid.map_or(before, |valid| valid.members.max(before));
-        let mut claims = Vec::new();
-        for ordinal in 0..members {
-            let objects = self.cluster.objects::<PersistentVolumeClaim>(&namespace);
-            claims.extend(objects.get(&names::claim(&name, ordinal)).await?);
-        }
+        let count = valid.map_or(before, |valid| valid.members.max(before));
+        let (claims, further_claims) = self.read_claims(store, stateful_set.as_ref(), count).await?;
+        let config_map = if stateful_set.is_none() { self.read_config_map(store).await? } else { None };
         let secrets = match valid {
             Some(valid) => Secrets::read(&self.cluster, valid, token_secret, kinds.certificates).await?,
             None => Secrets::default(),
         };
         let reports = self.poller.reports(store, &pods).await;
         let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
-        let source = restore_mark::correct(source, store, stateful_set.as_ref(), &claims);
-        let observed = Observed { stateful_set, pods, claims, reports, secrets, kinds, ..Observed::default() };
+        let observed = Observed {
+            stateful_set,
+            config_map,
+            pods,
+            claims,
+            further_claims,
+            reports,
+            secrets,
+            kinds,
+            ..Observed::default()
+        };
+
+        let source = restore_mark::correct(source, store, &observed);
         let source = restore_if_empty::source(store, &observed).unwrap_or(source);
+        let source = members::refuse_former_claims(store, &observed).map_or(source, BootstrapSource::Unavailable);
         let set = observed.stateful_set.as_ref();
         let source = source.check_secrets(&self.cluster, &namespace, set, &observed.pods).await?;
         Ok(Observed { source, ..observed })
+    }
+
+    /// Reads the PVCs of the first `count` members, and the further ones that can matter. A group lists its PVCs, which
+    /// also finds those of removed members. A PVC that a user has made lacks the label, and is read by its name.
+    async fn read_claims(
+        &self,
+        store: &KvsStore,
+        set: Option<&StatefulSet>,
+        count: u8,
+    ) -> Result<(Vec<PersistentVolumeClaim>, Vec<PersistentVolumeClaim>), Error> {
+        let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+        let objects = self.cluster.objects::<PersistentVolumeClaim>(&namespace);
+        let listed = match set.and_then(recorded_pods) {
+            Some(_) => objects.list(&format!("{}={name}", names::STORE)).await?,
+            None => Vec::new(),
+        };
+
+        let [.., largest_group] = names::GROUP_SIZES;
+        let (mut claims, mut further) = (Vec::new(), Vec::new());
+        for ordinal in 0..largest_group.max(count) {
+            let (wanted, is_member) = (names::claim(&name, ordinal), ordinal < count);
+            let mut claim = listed.iter().find(|claim| claim.name_any() == wanted).cloned();
+            // A new StatefulSet must allow for every PVC that a larger group has left.
+            if claim.is_none() && (is_member || set.is_none()) {
+                claim = objects.get(&wanted).await?;
+            }
+            if is_member { claims.extend(claim) } else { further.extend(claim) }
+        }
+        Ok((claims, further))
+    }
+
+    /// Reads the ConfigMap, unless Kubernetes is about to delete it with a former store of this name.
+    async fn read_config_map(&self, store: &KvsStore) -> Result<Option<ConfigMap>, Error> {
+        let objects = self.cluster.objects::<ConfigMap>(&store.namespace().unwrap_or_default());
+        let found = objects.get(&names::config_map(&store.name_any())).await?;
+        Ok(found.filter(|found| restore_mark::has_no_other_owner(store, found)))
     }
 }

@@ -2,20 +2,21 @@
 //! of `spec.bootstrap`. That container decides whether the archive is empty. This module is pure.
 //!
 //! Invariants:
-//! * A store that has a StatefulSet, pods or a group on its volumes is never restored, so neither setting the field nor
-//!   losing a volume triggers a restore.
+//! * A store that has served, or has a StatefulSet, pods or a group on its volumes, is never restored. So neither
+//!   setting the field nor losing a volume triggers a restore.
+//! * Unmarked PVCs that fit the store may be empty, so they don't prevent the restore. It overwrites no data, and
+//!   members that have a group never join the restored one.
 //! * The result comes from the pod and not from the status, because the status may describe volumes that are lost.
 
 use k8s_openapi::api::core::v1::PodSpec;
 use kube::ResourceExt;
 
-use super::group::{member_list, recorded_pods};
+use super::group::member_list;
 use super::observed::Observed;
 use super::restore::{BootstrapSource, restore_container, without_path};
-use super::restore_mark::{old_volume, own, stays};
+use super::restore_mark::{old_volume, own, staying_claims};
 use crate::crd::{BackupTarget, KvsStore, Restored};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
-use crate::names;
 use crate::problem::Problem;
 use crate::runtime::reporter::Event;
 
@@ -26,7 +27,7 @@ pub(super) fn source(store: &KvsStore, observed: &Observed) -> Option<BootstrapS
         return None;
     }
     let set = observed.stateful_set.as_ref();
-    if let Some(problem) = old_volume(store, set, &observed.claims).or_else(|| other_volume(store, observed)) {
+    if let Some(problem) = old_volume(store, set, &observed.claims) {
         return Some(BootstrapSource::Unavailable(problem));
     }
     let pending = BootstrapSource::Backup(latest(&archive.target, &store.name_any()));
@@ -73,25 +74,13 @@ fn has_started(store: &KvsStore, observed: &Observed) -> bool {
     if own(store, set).is_some() {
         return !observed.template().is_some_and(is_first_start);
     }
-    let first = names::claim(&store.name_any(), 0);
-    let mut staying = observed.claims.iter().filter(|claim| stays(claim, store, set));
-    let has_group = staying.any(|claim| claim.name_any() == first && recorded_pods(claim).is_some());
-    has_group || observed.orphans().any(|pod| !pod.spec.as_ref().is_some_and(is_first_start))
+    let has_group = staying_claims(store, observed).left_by_group(store.spec.replicas).is_some();
+    let has_pods = observed.orphans().any(|pod| !pod.spec.as_ref().is_some_and(is_first_start));
+    has_group || has_pods || set.is_none() && observed.has_served()
 }
 
 fn is_first_start(pod: &PodSpec) -> bool {
     restore_container(pod).is_some() && member_list(pod).is_none()
-}
-
-/// Reports the volume of another member than the first. It may have newer data than the archive.
-fn other_volume(store: &KvsStore, observed: &Observed) -> Option<Problem> {
-    let first = names::claim(&store.name_any(), 0);
-    let other = observed.claims.iter().map(ResourceExt::name_any).find(|claim| *claim != first)?;
-    let message = format!(
-        "PVC {other} of a former store may have newer data than the archive, but PVC {first} has no data of its group; to \
-         restore the archive, delete the PVCs of all members"
-    );
-    Some(Problem::blocks("VolumeNotEmpty", message))
 }
 
 fn latest(target: &BackupTarget, store: &str) -> Restored {
@@ -109,6 +98,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::names;
     use crate::store::build::build;
     use crate::store::fixture::store;
     use crate::store::members::next_members;
@@ -186,7 +176,7 @@ mod tests {
         let second = json!({"metadata": {"name": "data-orders-1"}});
         let reason = |claims| source(&orders(), &with_claims(claims))?.problem().map(|problem| problem.reason);
         assert_eq!(source(&orders(), &with_claims(json!([first, second]))), None);
-        assert_eq!(reason(json!([second])), Some("VolumeNotEmpty"));
+        assert_eq!(source(&orders(), &with_claims(json!([second]))), None);
         let mut deleted = first;
         deleted["metadata"]["deletionTimestamp"] = "2026-03-01T12:00:00Z".into();
         assert_eq!(reason(json!([deleted])), Some("WaitingForOldVolumes"));

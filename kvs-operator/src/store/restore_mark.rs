@@ -1,4 +1,4 @@
-//! Records a completed restore on the first member's PVC, and reads that record. The status of a store is lost when
+//! Records a completed restore on each member's PVC, and reads that record. The status of a store is lost when
 //! the store is deleted and created again, but its PVCs stay. This module is pure.
 //!
 //! Invariant: a restore is skipped only for the very volume that holds the store's data. Otherwise a store with
@@ -7,10 +7,13 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
+use kvs_resources::advice::SET_ASIDE;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::group::{member_list, recorded_pods};
+use super::claim_marks::CurrentClaims;
+use super::group::member_list;
+use super::observed::Observed;
 use super::restore::BootstrapSource;
 use crate::crd::{Bootstrap, KvsStore, Restored};
 use crate::diagnosis::is_ready;
@@ -25,48 +28,48 @@ struct Mark {
     from: Restored,
 }
 
-/// The merge patch that marks the first member's PVC. The member must be ready, because a PVC that replaces a lost one
-/// has no data until then.
-pub(super) fn patch(store: &str, restored: &Restored, pods: &[Pod], claim: &PersistentVolumeClaim) -> Option<Value> {
-    let is_first = claim.name_any() == names::claim(store, 0);
-    let has_data = pods.iter().any(|pod| pod.name_any() == names::member(store, 0) && is_ready(pod));
+/// The merge patch that marks a member's PVC. The member must be ready, because a PVC that replaces a lost one has no
+/// data until then.
+pub(super) fn patch(restored: &Restored, pods: &[Pod], claim: &PersistentVolumeClaim) -> Option<Value> {
+    let has_data = pods.iter().any(|pod| names::claim_of_member(&pod.name_any()) == claim.name_any() && is_ready(pod));
     let mark = json!(Mark { volume: volume_of(claim)?.to_owned(), from: restored.clone() }).to_string();
-    (is_first && has_data && claim.annotations().get(names::RESTORED) != Some(&mark))
+    (has_data && claim.annotations().get(names::RESTORED) != Some(&mark))
         .then(|| json!({"metadata": {"annotations": {names::RESTORED: mark}}}))
 }
 
 /// Corrects `source`, which is based on the store's status and its backup, by what the store's volumes already hold.
-pub(super) fn correct(
-    source: BootstrapSource,
-    store: &KvsStore,
-    set: Option<&StatefulSet>,
-    claims: &[PersistentVolumeClaim],
-) -> BootstrapSource {
+pub(super) fn correct(source: BootstrapSource, store: &KvsStore, observed: &Observed) -> BootstrapSource {
     let (name, is_pending) =
         (store.name_any(), matches!(source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_)));
     let Some(bootstrap) = store.spec.bootstrap.as_ref().filter(|_| is_pending) else { return source };
-    if let (Some(problem), BootstrapSource::Backup(_)) = (old_volume(store, set, claims), &source) {
+    let set = observed.stateful_set.as_ref();
+    if let (Some(problem), BootstrapSource::Backup(_)) = (old_volume(store, set, &observed.claims), &source) {
         return BootstrapSource::Unavailable(problem);
     }
-    let first = claims.iter().find(|claim| claim.name_any() == names::claim(&name, 0) && stays(claim, store, set));
-    let Some(first) = first else { return source };
-    if let Some(restored) = read(first).filter(|restored| is_source_of(&name, bootstrap, restored)) {
+
+    let claims = staying_claims(store, observed);
+    if let Some(restored) = claims.iter().filter_map(read).find(|restored| is_source_of(&name, bootstrap, restored)) {
         return BootstrapSource::Restored(restored);
     }
     // The members are listed only after the restore, so a StatefulSet with that list has outlived the store's status.
-    if set.and_then(|set| member_list(set.spec.as_ref()?.template.spec.as_ref()?)).is_some() {
+    if claims.iter().next().is_some() && observed.template().and_then(member_list).is_some() {
         return BootstrapSource::None;
     }
-    if recorded_pods(first).is_none() {
-        // The init container refuses a volume with other data, and says so.
-        return source;
-    }
+
+    // The init container refuses any other volume with data, and says so.
+    let Some(claim) = claims.left_by_group(store.spec.replicas) else { return source };
     let message = format!(
-        "PVC {} holds a replicated store that is not known to come from the backup in spec.bootstrap; to continue with that \
-         data, create the store again without bootstrap; to restore the backup, delete the PVCs of all members",
-        first.name_any()
+        "PVC {} is of a replicated store that is not known to come from the backup in spec.bootstrap; to continue with that \
+         data, create the store again without bootstrap; to restore the backup, give the store another name, or set the \
+         volumes of all members aside: see {SET_ASIDE}",
+        claim.name_any()
     );
     BootstrapSource::Unavailable(Problem::blocks("VolumeNotEmpty", message))
+}
+
+/// The PVCs that may have the data of a store, and that are not about to be deleted.
+pub(super) fn staying_claims<'a>(store: &KvsStore, observed: &'a Observed) -> CurrentClaims<'a> {
+    CurrentClaims::among(observed.all_claims().filter(|claim| stays(claim, store, observed.stateful_set.as_ref())))
 }
 
 /// Reports a PVC that a restore must wait for, because the pods of a new StatefulSet would count its member, or mount it.
@@ -83,10 +86,12 @@ pub(super) fn old_volume(
 
 /// The StatefulSet, unless it belongs to a former store or is being deleted.
 pub(super) fn own<'a>(store: &KvsStore, set: Option<&'a StatefulSet>) -> Option<&'a StatefulSet> {
-    set.filter(|set| {
-        set.metadata.deletion_timestamp.is_none()
-            && set.owner_references().iter().all(|owner| Some(&owner.uid) == store.metadata.uid.as_ref())
-    })
+    set.filter(|set| set.metadata.deletion_timestamp.is_none() && has_no_other_owner(store, *set))
+}
+
+/// Whether an object belongs to this very KvsStore, or has no owner.
+pub(super) fn has_no_other_owner(store: &KvsStore, object: &impl ResourceExt) -> bool {
+    object.owner_references().iter().all(|owner| Some(&owner.uid) == store.metadata.uid.as_ref())
 }
 
 /// Whether a PVC is not about to be deleted, by a user or with a former store.
@@ -127,7 +132,7 @@ mod tests {
     fn marked() -> Value {
         let mut claim = json!({"metadata": {"name": "data-orders-0"}, "spec": {"volumeName": "pv-1"}});
         let patch = |claim: &Value, is_ready| {
-            patch("orders", &monday(), &[pod(0, "new", is_ready)], &serde_json::from_value(claim.clone()).unwrap())
+            patch(&monday(), &[pod(0, "new", is_ready)], &serde_json::from_value(claim.clone()).unwrap())
         };
         assert_eq!(patch(&claim, false), None, "the volume may be empty");
         claim["metadata"]["annotations"] = patch(&claim, true).unwrap()["metadata"]["annotations"].take();
@@ -139,7 +144,8 @@ mod tests {
     /// The source of a new store whose KvsBackup does not exist.
     fn source(backup: &str, claim: Value) -> BootstrapSource {
         let store = store(json!({"replicas": 3, "bootstrap": {"backupRef": {"name": backup}}}));
-        correct(BootstrapSource::of_backup(backup, None, None), &store, None, &[serde_json::from_value(claim).unwrap()])
+        let observed = Observed { claims: vec![serde_json::from_value(claim).unwrap()], ..Observed::default() };
+        correct(BootstrapSource::of_backup(backup, None, None), &store, &observed)
     }
 
     #[test]
@@ -150,8 +156,10 @@ mod tests {
     #[test]
     fn a_restore_waits_until_the_old_volumes_of_all_members_are_gone() {
         let store = store(json!({"replicas": 3, "bootstrap": {"backupRef": {"name": "monday"}}}));
-        let source =
-            |claims: &[PersistentVolumeClaim]| correct(BootstrapSource::Backup(monday()), &store, None, claims);
+        let source = |claims: &[PersistentVolumeClaim]| {
+            let observed = Observed { claims: claims.to_vec(), ..Observed::default() };
+            correct(BootstrapSource::Backup(monday()), &store, &observed)
+        };
         for name in ["data-orders-0", "data-orders-2"] {
             let metadata = json!({"name": name, "deletionTimestamp": "2026-03-01T12:00:00Z", "annotations": {names::MEMBERS: "3"}});
             let waiting = source(&[serde_json::from_value(json!({"metadata": metadata})).unwrap()]);

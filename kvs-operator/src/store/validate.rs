@@ -45,10 +45,11 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     let mut spec = store.spec.clone();
 
     // The errors are reported in the order of these checks.
-    let members = u8::try_from(spec.replicas).ok().filter(|members| [1, 3, 5].contains(members)).unwrap_or_else(|| {
-        checks.add("spec.replicas", "must be 1, 3 or 5; an even number is no safer than the odd number below it");
-        1
-    });
+    let members =
+        u8::try_from(spec.replicas).ok().filter(|members| names::GROUP_SIZES.contains(members)).unwrap_or_else(|| {
+            checks.add("spec.replicas", "must be 1, 3 or 5; an even number is no safer than the odd number below it");
+            1
+        });
     let token_secret = checks.token(&name, spec.auth.as_ref());
     let tls = checks.tls(&name, spec.tls.as_ref());
     let config = server_config::build(store.name_on_volumes(), &spec, token_secret.is_some(), tls.as_ref());

@@ -1,5 +1,4 @@
-//! Computes the patches that change the size, the owner and the annotations of a store's PVCs. `apply.rs` sends the
-//! patches.
+//! Computes the patches that change the size and the owner of a store's PVCs. `apply.rs` sends the patches.
 //!
 //! Invariants:
 //! * A PVC grows only after it is bound, because the API server rejects the resize of an unbound PVC. Its request is
@@ -61,16 +60,6 @@ pub(super) fn resize_error(claim: &PersistentVolumeClaim) -> Option<&str> {
     let mut conditions = claim.status.as_ref()?.conditions.as_ref()?.iter().filter(|found| found.status == "True");
     let error = conditions.find(|found| matches!(found.type_.as_str(), "ControllerResizeError" | "NodeResizeError"))?;
     Some(error.message.as_deref().unwrap_or(&error.type_))
-}
-
-/// The merge patch that annotates the first member's PVC with the store's pod count. If a new store later adopts the
-/// PVC, it reads the count from that annotation.
-#[must_use]
-pub(crate) fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
-    let members = store.group.map(|_| store.members.to_string())?;
-    let is_noted = claim.annotations().get(names::MEMBERS) == Some(&members);
-    (claim.name_any() == names::claim(&store.name, 0) && !is_noted)
-        .then(|| json!({"metadata": {"annotations": {names::MEMBERS: members}}}))
 }
 
 /// The merge patch that sets or removes the owner reference of a PVC, as the spec requires. Returns `None` while the

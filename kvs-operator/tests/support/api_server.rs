@@ -1,5 +1,5 @@
-//! Provides `ApiServer`, a minimal in-memory Kubernetes API server. Its server-side apply merges maps and replaces
-//! lists.
+//! Provides `ApiServer`, a minimal in-memory Kubernetes API server. Its server-side apply merges maps, and replaces
+//! lists and the data of a ConfigMap.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use http::{Method, Request, Response};
 use kube::Client;
 use kube::client::Body;
+use kvs_resources::names;
 use serde_json::{Value, json};
 
 /// Returns the HTTP status with which to reject a call, or `None` to accept the call.
@@ -77,6 +78,15 @@ impl ApiServer {
         self.objects.lock().unwrap().remove(path).unwrap();
     }
 
+    /// All objects by their paths, for [`Self::roll_back`].
+    pub(crate) fn snapshot(&self) -> BTreeMap<String, Value> {
+        self.objects.lock().unwrap().clone()
+    }
+
+    pub(crate) fn roll_back(&self, snapshot: &BTreeMap<String, Value>) {
+        self.objects.lock().unwrap().clone_from(snapshot);
+    }
+
     /// All objects.
     pub(crate) fn objects(&self) -> Vec<Value> {
         self.objects.lock().unwrap().values().cloned().collect()
@@ -112,10 +122,14 @@ impl ApiServer {
         };
         if request.method == Method::GET {
             let inside = format!("{path}/");
-            let is_list = ["pods", "kvsbackups", "events"].iter().any(|kind| path.ends_with(&format!("/{kind}")));
-            if is_list {
-                let items: Vec<&Value> =
-                    objects.iter().filter(|(path, _)| path.starts_with(&inside)).map(|(_, object)| object).collect();
+            let lists = ["pods", "kvsbackups", "events", "persistentvolumeclaims"];
+            if lists.iter().any(|kind| path.ends_with(&format!("/{kind}"))) {
+                // The operator selects PVCs by this label.
+                let is_selected = |object: &&Value| {
+                    resource != "persistentvolumeclaims" || object["metadata"]["labels"][names::STORE].is_string()
+                };
+                let items = objects.iter().filter(|(path, _)| path.starts_with(&inside)).map(|(_, object)| object);
+                let items: Vec<&Value> = items.filter(is_selected).collect();
                 return (200, json!({"apiVersion": "v1", "kind": "List", "metadata": {}, "items": items}));
             }
             return objects.get(&path).map_or_else(|| failure(404), |object| (200, object.clone()));
@@ -141,6 +155,9 @@ impl ApiServer {
             "create" => (201, body),
             _ => {
                 let mut object = objects.get(&path).cloned().unwrap_or_else(|| json!({"metadata": {"uid": path}}));
+                if is_apply && resource == "configmaps" {
+                    object["data"] = json!({});
+                }
                 merge(&mut object, body);
                 if !is_dry_run {
                     raise_version(&mut object);

@@ -1,6 +1,7 @@
 //! Builds the condition Progressing, which describes what the operator or Kubernetes is doing. This module is pure.
 
 use kube::ResourceExt;
+use kvs_resources::advice::SET_ASIDE;
 use kvs_resources::reasons;
 
 use super::rollout::Rollout;
@@ -177,7 +178,7 @@ pub(super) fn of_members(
             .map_or_else(String::new, |name| format!("; if this takes long, see kubectl describe statefulset {name}"));
         return match observed.claims.iter().any(|claim| capacity(claim).is_some()) {
             true => {
-                Progress::new(Changing, "Resuming", format!("The members are starting on their existing data{hint}"))
+                Progress::new(Changing, "Resuming", format!("The members are starting on their existing volumes{hint}"))
                     .with_event()
             }
             false => Progress::new(Changing, "Creating", format!("The members are being created{hint}")),
@@ -216,7 +217,12 @@ pub(super) fn of_members(
         let former: Vec<String> = former_claims(&store.name_any(), observed).map(ResourceExt::name_any).collect();
         let message = match former.as_slice() {
             [] => "The other members start when the first one has the data and the rollout is active".to_owned(),
-            claims => format!("Delete the PVCs that a former store left, or rename this store: {}", claims.join(", ")),
+            claims => format!(
+                "No member is added, because these PVCs may have the only copy of a former store's data: {}; to add \
+                 members, set their volumes aside; to continue with their data instead, set this store's own volume \
+                 aside, and create the store again: see {SET_ASIDE}",
+                claims.join(", ")
+            ),
         };
         return Progress::new(Changing, "ChangingMembers", message);
     }
