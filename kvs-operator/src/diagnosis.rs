@@ -144,19 +144,19 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
 /// Explains why a PVC has no volume. Kubernetes fills in the default storage class, so a PVC without a class means that
 /// the cluster has no default class.
 fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
+    const OTHER_CLASS: &str = "or, only if none of the store's PVCs has a volume, delete the store and its PVCs, and \
+                               create it again with another spec.storage.storageClassName";
     let (name, spec) = (claim.name_any(), claim.spec.as_ref()?);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
     if spec.storage_class_name.as_deref() == Some("") && spec.volume_name.is_none() {
         let message = format!(
-            "PVC {name} asks for a volume without a storage class, and none is free; create such a PersistentVolume, or delete \
-             the store and the PVC, and recreate the store with another spec.storage.storageClassName"
+            "PVC {name} asks for a volume without a storage class, and none is free; create such a PersistentVolume; {OTHER_CLASS}"
         );
         return Some(Problem::degrades(reasons::NO_STORAGE_CLASS, message));
     }
     if class.is_empty() && spec.volume_name.is_none() {
         let message = format!(
-            "PVC {name} has no storage class and the cluster has no default one; set a default storage class, or recreate the \
-             store with spec.storage.storageClassName"
+            "PVC {name} has no storage class and the cluster has no default one; set a default storage class; {OTHER_CLASS}"
         );
         return Some(Problem::degrades(reasons::NO_STORAGE_CLASS, message));
     }

@@ -10,6 +10,7 @@ use kvs_protocol::hand_over::Successor;
 use kvs_protocol::status::{Member, Replication, Role, Unreachable};
 use serde::Deserialize;
 
+use crate::advice::without_emptying;
 use crate::crd::MemberRole;
 use crate::names;
 
@@ -100,7 +101,7 @@ impl View {
             term,
             last_entry,
             unreachable,
-            problem,
+            problem: problem.as_deref().map(without_emptying),
             has_keys,
             archive,
             is_archive_late,

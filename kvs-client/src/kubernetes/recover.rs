@@ -82,6 +82,15 @@ pub(super) async fn run(
     output.report(&text, &survey.object(id, Some(survivor), true))
 }
 
+/// The command that keeps the volumes of these PVCs when the PVCs are deleted. A PVC may be missing, or have no volume.
+fn retain_volumes(id: &StoreName, pvcs: &[String]) -> String {
+    let volumes =
+        id.kubectl(&format!("get pvc {} --ignore-not-found --output 'jsonpath={{..volumeName}}'", pvcs.join(" ")));
+    format!(
+        r#"{volumes} | xargs -r kubectl patch pv --patch '{{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}'"#
+    )
+}
+
 /// Marks the member so that it leaves its group at its next start.
 async fn leave_group(cluster: &Cluster, pod: &str) -> Result<(), ClusterError> {
     let (pods, parameters) = (cluster.api::<Pod>(), AttachParams::default().container(SERVER_CONTAINER).stdout(false));
@@ -169,16 +178,24 @@ impl Survey {
         lines
     }
 
-    /// The command that empties the other members that have data, or may have some; `None` if all are empty.
+    /// The command that gives the other members empty volumes; `None` if all are empty. It first retains each volume
+    /// that may have writes which the survivor lacks.
     fn next(&self, id: &StoreName, survivor: &str) -> Option<String> {
-        let with_data = self.group.0.iter().filter(|(_, view)| view.has_group()).map(|(pod, _)| pod);
-        let pods = with_data.chain(self.unreachable.iter().map(|(pod, _)| pod)).filter(|pod| *pod != survivor);
-        let (pods, pvcs): (Vec<&str>, Vec<String>) =
-            pods.map(|pod| (pod.as_str(), names::claim_of_member(pod))).unzip();
+        let newest = self.group.0.get(survivor).and_then(|view| view.last_entry);
+        let is_older =
+            |pod: &str| self.group.0.get(pod).and_then(|view| view.last_entry).is_some_and(|it| Some(it) <= newest);
+
+        let with_data = self.group.0.iter().filter(|(_, view)| view.has_group()).map(|(pod, _)| pod.as_str());
+        let unreachable = self.unreachable.iter().map(|(pod, _)| pod.as_str());
+        let pods: Vec<&str> = with_data.chain(unreachable).filter(|pod| *pod != survivor).collect();
+        let pvcs: Vec<String> = pods.iter().map(|pod| names::claim_of_member(pod)).collect();
+        let to_keep: Vec<String> =
+            pods.iter().filter(|pod| !is_older(pod)).map(|pod| names::claim_of_member(pod)).collect();
+
         let delete = |what: String| id.kubectl(&format!("delete {what} --wait=false"));
-        (!pods.is_empty()).then(|| {
-            format!("{} && {}", delete(format!("pvc {}", pvcs.join(" "))), delete(format!("pod {}", pods.join(" "))))
-        })
+        let mut commands = Vec::from_iter((!to_keep.is_empty()).then(|| retain_volumes(id, &to_keep)));
+        commands.extend([delete(format!("pvc {}", pvcs.join(" "))), delete(format!("pod {}", pods.join(" ")))]);
+        (!pods.is_empty()).then(|| commands.join(" && "))
     }
 
     fn object(&self, id: &StoreName, survivor: Option<&str>, has_changed: bool) -> Value {
@@ -231,6 +248,16 @@ mod tests {
         assert!(plan[6].starts_with("caution: orders-2 may have newer data"), "{plan:?}");
         let next = survey.next(&id(), "orders-3").unwrap();
         assert!(next.contains("delete pvc data-orders-1 data-orders-2 --wait") && !next.contains("orders-3"), "{next}");
+        assert!(next.starts_with(&retain_volumes(&id(), &["data-orders-2".to_owned()])), "{next}");
+    }
+
+    #[test]
+    fn the_volumes_of_a_group_are_retained_beside_a_member_with_other_data() {
+        let mut founder = status(3, None);
+        founder["keys"] = 7.into();
+        let refused = survey(&[founder, status(3, Some((2, 9))), status(3, None)]).survivor(&id()).unwrap_err();
+        let retain = retain_volumes(&id(), &["data-orders-1".to_owned()]);
+        assert!(refused.contains(&format!("next: {retain} && ")), "{refused}");
     }
 
     #[test]

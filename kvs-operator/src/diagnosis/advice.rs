@@ -4,6 +4,7 @@
 //! Invariant: the facts at the start of a message are kept. Servers of all versions append their advice after `; `.
 
 use kvs_protocol::termination::{TerminationCause, TerminationMessage};
+use kvs_resources::advice::{SET_ASIDE, without_emptying};
 
 /// The start of the advice that a member gives if it can't trust its data.
 const RECOVER: &str = "run `kvs-server recover`";
@@ -16,6 +17,7 @@ pub(super) fn for_store(message: &TerminationMessage) -> String {
             "{facts}set spec.storage.movedFromNamespace if the volumes come from another namespace, or restore a backup"
         );
     }
+    let text = without_emptying(text);
     let mut clauses = text.split("; ");
     let facts = clauses.next().unwrap_or_default();
     let has_flag_of_server = |clause: &&str| clause.contains(" --") && !clause.contains("kubectl ");
@@ -31,16 +33,19 @@ fn advice(TerminationMessage { cause, text }: &TerminationMessage) -> String {
     {
         return format!(
             "if the volume was moved on purpose, set spec.storage.movedFromNamespace: {namespace} in a store named {name}; \
-             otherwise give this store a PVC of its own"
+             otherwise give this store another name, or set that volume aside: see {SET_ASIDE}"
         );
     }
     if let Some(engine) = value_of("--engine") {
-        return format!("create the store again with spec.engine: {engine}, or under another name");
+        return format!(
+            "with spec.storage.retentionPolicy.whenDeleted: Retain, create the store again with spec.engine: {engine}, or \
+             under another name"
+        );
     }
     let advice = if text.contains("repair --") {
         "restore a backup with spec.bootstrap, or hibernate the store and run kubectl kvs repair"
     } else if text.contains("--replication-members") {
-        "set spec.replicas to the number of members that the store had"
+        "set spec.replicas to 3, or to 5 if the store had five members; you can lower it when the store is ready"
     } else if text.starts_with("cannot listen") {
         "check the sidecars and hostNetwork in spec.podTemplate"
     } else {
@@ -77,6 +82,11 @@ mod tests {
                 "failure: cannot listen on 0.0.0.0:4000: in use; stop the program that uses this address, or choose another --addr",
                 "0.0.0.0:4000",
                 "spec.podTemplate",
+            ),
+            (
+                "failure: /d: `recover` has replaced its group; empty this directory to join the group of a",
+                "has replaced its group",
+                SET_ASIDE,
             ),
             (
                 "failure: /d is in use by another process; stop it or choose another --data-dir",

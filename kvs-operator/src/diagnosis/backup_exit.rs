@@ -117,7 +117,9 @@ pub(super) fn of_restore(end: &ContainerStateTerminated, field: RestoreField) ->
 /// Replaces the advice to delete a file, which a user can't reach in a pod whose containers don't run.
 fn without_file_to_delete(text: &str) -> String {
     match text.split_once("is lost for good, delete /") {
-        Some((start, _)) => format!("{start}is lost for good, delete this store and its PVC, and apply it again"),
+        Some((start, _)) => {
+            format!("{start}is lost for good, delete this store and its empty first PVC, and apply it again")
+        }
         None => text.to_owned(),
     }
 }
@@ -215,7 +217,7 @@ mod tests {
                     delete /var/lib/kvs/data/other-writer.json, or this store with its volume";
         let problem = super::of_restore(&exit(2, line), RestoreField::RestoreIfEmpty("orders".into())).unwrap();
         assert!(
-            problem.message.contains("for good, delete this store and its PVC, and apply it again. The"),
+            problem.message.contains("for good, delete this store and its empty first PVC, and apply it again. The"),
             "{problem:?}"
         );
     }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_protocol::kubernetes::in_place::{Plan, Step};
 use kvs_protocol::names::EngineName;
-use kvs_resources::crd::ConditionType;
+use kvs_resources::crd::{ConditionType, Member, MemberRole};
 use kvs_resources::reasons;
 
 use super::record;
@@ -136,11 +136,18 @@ async fn node_of(cluster: &Cluster, id: &StoreName, shard: &StoreObject, member:
         }
     };
     let delete = id.kubectl(&format!("delete pvc/data-{member} pod/{member}"));
-    let has_copies = shard.member_count() > 1 && shard.has(ConditionType::Available);
+    let has_copies = shard.has(ConditionType::Available) && others_have_majority(&shard.status.members, member);
     let replace = if has_copies { format!(", move the member to another node with `{delete}`") } else { String::new() };
     let advice = format!("make its node available again{replace}, or restore into a new store");
     let cause = format!("a restore in place needs every member, but {member} could not start again: {cause}");
     Err(ClusterError::WrongState(format!("{cause}; nothing was stopped; {advice}")).into())
+}
+
+/// Whether the other members serve as a majority. While a store grows, its first member has the only copy.
+fn others_have_majority(members: &[Member], member: &str) -> bool {
+    let votes = |other: &&Member| matches!(other.role, Some(MemberRole::Leader | MemberRole::Follower));
+    let others = members.iter().filter(|other| other.name != member && other.ready).filter(votes);
+    others.count() * 2 > members.len()
 }
 
 /// The archive of a store, unless its condition says that it can't take the present data.
@@ -235,6 +242,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_member_may_lose_its_volume_only_beside_a_majority_of_other_voters() {
+        let may_lose_first = |roles: [&str; 3]| {
+            let member = |(ordinal, role)| json!({"name": format!("orders-{ordinal}"), "ready": true, "role": role});
+            let members: Vec<Member> = serde_json::from_value(roles.iter().enumerate().map(member).collect()).unwrap();
+            others_have_majority(&members, "orders-0")
+        };
+        assert!(may_lose_first(["Leader", "Follower", "Follower"]));
+        assert!(!may_lose_first(["Leader", "Learner", "Learner"]));
+    }
 
     #[test]
     fn the_cancellation_of_a_hand_over_loses_nothing() {

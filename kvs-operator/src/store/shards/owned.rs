@@ -205,8 +205,8 @@ fn granted_size(shard: &KvsStore) -> &str {
 /// Returns a problem if the further shards can't be restored, because the backup of shard 0 is unknown.
 pub(super) fn unknown_backup(source: &BootstrapSource) -> Option<Problem> {
     let BootstrapSource::Restored(restored) = source else { return None };
-    let message = "it is unknown which backup was the newest when shard 0 was restored; delete the store and its PVCs, and \
-                   create it again with the path of one backup in spec.bootstrap";
+    let message = "it is unknown which backup was the newest when shard 0 was restored; create a store with another name, \
+                   and with the path of one backup in spec.bootstrap";
     same_backup(restored).is_none().then(|| Problem::degrades(reasons::BACKUP_AMBIGUOUS, message))
 }
 

@@ -206,7 +206,7 @@ pub(super) async fn copy_waits(namespace: Namespace) -> TestResult {
     until("the copy has seen the archive grow", STEP_LIMIT, async || {
         original.set("order/1", "kept").await?;
         let degraded = condition(&copy.read().await?, "Degraded").to_string();
-        if degraded.contains("delete this store and its PVC") { Ok(()) } else { Err(NotYet(degraded)) }
+        if degraded.contains("delete this store and its empty first PVC") { Ok(()) } else { Err(NotYet(degraded)) }
     })
     .await?;
     plugin(&original, "hibernate", &["orders"]).succeed().await?;
