@@ -21,6 +21,7 @@ use crate::access::{self, wait_for_reason};
 use crate::group::wait_for_voters;
 use crate::helm::uninstall_operator_and_crds;
 use crate::incidents::{self, store_with_one_key};
+use crate::lost_parts;
 use crate::overrides::foreign_crds;
 use crate::production;
 use crate::s3_server::{KEY_ID, S3Server, SECRET_KEY};
@@ -203,9 +204,11 @@ pub(super) async fn of_the_core(namespace: Namespace) -> TestResult {
 pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
     let orders = store_with_one_key(&namespace).await?;
     let mut page = Page::read("docs/operator.md")?;
-    // Skip these sections, because `new_volumes` and `incidents::pvc_deleted` test them.
+    // Skip these sections, because `new_volumes`, `incidents::pvc_deleted` and `lost_parts` test them.
     page.take_section("Replace the volumes")?;
     page.take_section(incidents::RESCUE)?;
+    page.take_section(lost_parts::RETAINED)?;
+    page.take_section(lost_parts::SET_ASIDE)?;
     Terminal::open(&orders).await?.follow(&page).await?;
     wait_for_voters(&orders, 3).await?;
     assert_eq!(orders.get("order/1").await?, "kept");

@@ -39,6 +39,7 @@ mod helm;
 mod hibernation;
 mod incidents;
 mod lifecycle;
+mod lost_parts;
 mod maintenance;
 mod metrics;
 mod monitoring;
@@ -199,6 +200,10 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("five_members_are_evicted_one_at_a_time", placement::evictions_are_limited),
         Test::new("a_group_of_five_hibernates_between_two_changes_of_its_size", group::hibernates_between_scales),
         Test::new("a_group_rotates_its_secrets_and_expands_its_volumes", group::rotates_secrets_and_expands),
+        Test::new("lost_parts_a_group_returns_without_its_first_pvc", lost_parts::group_returns).with_limit(PAGE_LIMIT),
+        Test::new("lost_parts_a_single_server_refuses_to_start_empty", lost_parts::single_server_refuses),
+        Test::new("lost_parts_a_namespace_returns_on_retained_volumes", lost_parts::namespace_returns)
+            .with_limit(PAGE_LIMIT),
         Test::new("a_group_that_loses_all_volumes_does_not_start_empty", group::loses_all_volumes),
         Test::new(
             "a_store_hibernates_and_resumes_during_a_paused_rollout",
