@@ -116,7 +116,7 @@ fn leftover_pvcs_determine_the_initial_group_or_block_scaling() {
     assert_eq!(world.apply("{}"), (3, 1));
 
     let mut world = World::default();
-    world.0.reports.is_serving = true;
+    world.0.pods = vec![pod(0, "old", true)];
     assert_eq!(world.apply("{}"), (1, 0));
     world.0.claims = vec![claim(0, None), claim(1, None)];
     assert_eq!(world.apply("{replicas: 3}"), (1, 0), "a former store left the second volume");

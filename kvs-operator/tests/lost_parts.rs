@@ -231,6 +231,20 @@ async fn a_group_that_loses_its_stateful_set_and_all_pvcs_refuses() {
 }
 
 #[tokio::test]
+async fn a_single_server_grows_only_on_the_volume_that_has_served() {
+    for (lost, start) in [(&[][..], group(3)), (&[Part::Claim(0)], Start::Alone { refuses_empty: true })] {
+        let fixture = Fixture::with_data("{}").await;
+        fixture.lose(lost);
+        fixture.converge().await;
+        fixture.reconcile().await.unwrap();
+
+        fixture.change("replicas", json!(3));
+        fixture.converge().await;
+        assert_eq!(fixture.start(), start);
+    }
+}
+
+#[tokio::test]
 async fn a_store_that_refuses_starts_empty_when_it_is_created_again() {
     for (spec, start) in [("{}", Start::Alone { refuses_empty: false }), ("{replicas: 3}", group(3))] {
         let fixture = Fixture::with_data(spec).await;

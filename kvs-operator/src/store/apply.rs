@@ -213,12 +213,12 @@ impl Applier<'_> {
     /// Records the group on the PVCs. The last PVC comes first, so that a removed member is marked as former before any
     /// PVC records the smaller group.
     async fn mark_claims(&mut self) -> Result<(), Error> {
-        let Observed { claims, further_claims, stateful_set, .. } = &mut self.observed;
+        let Observed { claims, further_claims, stateful_set, pods, .. } = &mut self.observed;
         let Some(set) = stateful_set.as_ref().filter(|_| !self.store.is_paused()) else { return Ok(()) };
 
         let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);
         for claim in claims.iter_mut().chain(further_claims).rev() {
-            if let Some(patch) = claim_marks::patch(set, claim) {
+            if let Some(patch) = claim_marks::patch(set, pods, claim) {
                 *claim = objects.merge(&claim.name_any(), &patch).await?;
             }
         }

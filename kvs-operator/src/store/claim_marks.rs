@@ -5,15 +5,15 @@
 //! |---|---|
 //! | a number | belongs to a group with this number of pods |
 //! | `former` | has the old data of a removed member |
-//! | `single` | belongs to a single server, which does not replicate |
+//! | `single` | has the data of a single server, which has been ready on it |
 //! | is missing | is unknown: it may be empty, or have the data of a single server or of a member |
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::group::recorded_pods;
+use super::group::{recorded_pods, serves_alone};
 use crate::names;
 
 /// The value of [`names::MEMBERS`] on the PVC of a removed member.
@@ -23,11 +23,11 @@ const SINGLE: &str = "single";
 
 /// The merge patch that marks a PVC with what the StatefulSet records. A StatefulSet loses a pod only after its member
 /// has left the group.
-pub(super) fn patch(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Option<Value> {
+pub(super) fn patch(set: &StatefulSet, pods: &[Pod], claim: &PersistentVolumeClaim) -> Option<Value> {
     let mark = match (recorded_pods(set), ordinal(claim)?) {
-        (Some(pods), ordinal) if ordinal < pods => pods.to_string(),
+        (Some(count), ordinal) if ordinal < count => count.to_string(),
         (Some(_), _) => FORMER.to_owned(),
-        (None, 0) if set.annotations().contains_key(names::HAS_DATA) => SINGLE.to_owned(),
+        (None, 0) if pods.iter().any(serves_alone) => SINGLE.to_owned(),
         (None, _) => return None,
     };
     (!has_mark(claim, &mark)).then(|| json!({"metadata": {"annotations": {names::MEMBERS: mark}}}))
@@ -36,6 +36,11 @@ pub(super) fn patch(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Option<
 /// Whether a PVC belongs to a member that was removed from its group.
 pub(super) fn is_former(claim: &PersistentVolumeClaim) -> bool {
     has_mark(claim, FORMER)
+}
+
+/// Whether a PVC stays, and has the data of a single server.
+pub(super) fn is_single(claim: &PersistentVolumeClaim) -> bool {
+    claim.metadata.deletion_timestamp.is_none() && has_mark(claim, SINGLE)
 }
 
 fn has_mark(claim: &PersistentVolumeClaim, mark: &str) -> bool {
@@ -62,8 +67,7 @@ impl<'a> CurrentClaims<'a> {
     /// for a single server.
     pub(super) fn group_size(&self) -> Option<u8> {
         let recorded = self.iter().filter_map(recorded_pods).max();
-        let mut staying = self.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
-        if recorded.is_none() && staying.any(|claim| has_mark(claim, SINGLE)) {
+        if recorded.is_none() && self.iter().any(is_single) {
             return None;
         }
 

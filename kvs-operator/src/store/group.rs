@@ -6,6 +6,7 @@ use kube::ResourceExt;
 
 pub(super) use kvs_resources::group::{Group, View, pod_at};
 
+use crate::diagnosis::is_ready;
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
 
@@ -32,4 +33,9 @@ pub(super) fn member_list(pod: &PodSpec) -> Option<&str> {
 /// Whether the server of a pod is configured as a member of a group.
 pub(super) fn is_replicated(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(member_list).is_some()
+}
+
+/// Whether a pod is ready as a single server.
+pub(super) fn serves_alone(pod: &Pod) -> bool {
+    is_ready(pod) && !is_replicated(pod)
 }

@@ -18,8 +18,8 @@ use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 use kvs_resources::advice::SET_ASIDE;
 
-use super::claim_marks::{CurrentClaims, is_former};
-use super::group::{self, is_replicated, member_list, recorded_pods};
+use super::claim_marks::{CurrentClaims, is_former, is_single};
+use super::group::{self, member_list, recorded_pods, serves_alone};
 use super::observed::Observed;
 use super::old_release;
 use super::restore::BootstrapSource;
@@ -93,6 +93,7 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         }
         // In a restore, one unreplicated member restores the backup, and the others later replicate its data.
         None if is_held || is_restoring(observed) => (1, None),
+        None if may_have_lost_volume(observed) => (1, None),
         None if let Some(size) = size_on_volumes.filter(|_| !is_single_server(observed)) => (size, Some(size)),
         None if is_founded => (store.members, Some(store.members)),
         None if former_claims(&store.name, observed).next().is_some() => (1, None),
@@ -103,7 +104,13 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
 
 /// Whether the data of a store is known to be that of one unreplicated server.
 fn is_single_server(observed: &Observed) -> bool {
-    observed.is_marked_with_data() || observed.pods.iter().any(|pod| is_ready(pod) && !is_replicated(pod))
+    observed.is_marked_with_data() || observed.pods.iter().any(serves_alone)
+}
+
+/// Whether a single server has not served from its present volume. If that volume is empty, the server refuses it, but
+/// a new group would accept it.
+fn may_have_lost_volume(observed: &Observed) -> bool {
+    observed.is_marked_with_data() && !observed.pods.iter().any(serves_alone) && !observed.claims.iter().any(is_single)
 }
 
 /// Whether a scale-down removes this pod.
