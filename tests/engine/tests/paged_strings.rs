@@ -21,7 +21,7 @@ use crate::contract::collections::{expire, sweep};
 use crate::contract::programs::run;
 use crate::format::fixture::EXPIRES_AT;
 use crate::support::recording::{Player, Recording};
-use crate::support::{Random, content_of, open_with, tiny, used_bytes, wait_until};
+use crate::support::{Random, content_of, copy_when_prepared, open_with, tiny, used_bytes, wait_until};
 
 const PART_BYTES: usize = 4096;
 
@@ -261,7 +261,7 @@ fn the_trash_of_a_busy_string_is_sound() {
     }
 
     store.remove("key").unwrap();
-    assert_eq!(verify_storage(&disk.after_kill()).unwrap().findings, []);
+    assert_eq!(verify_storage(&copy_when_prepared(&disk)).unwrap().findings, []);
 }
 
 #[test]
