@@ -573,6 +573,23 @@ fn backups_lists_a_bucket_or_names_the_cause_and_deletes_its_job() {
 }
 
 #[test]
+fn no_deployment_of_another_namespace_chooses_the_image_of_a_job() {
+    let container = json!({"name": "c", "env": [{"name": "KVS_SERVER_IMAGE", "value": "of-a-tenant"}]});
+    let mut imitation = operator();
+    imitation["spec"] = json!({"selector": {}, "template": {"spec": {"containers": [container]}}});
+
+    for (store, image) in [("orders", "of-the-store"), ("", kvs_resources::image::DEFAULT_SERVER_IMAGE)] {
+        let setup = with_listing(0, "");
+        setup.cluster.state().objects.insert(0, ("/deployments?", 200, list("DeploymentList", &json!([imitation]))));
+        setup.cluster.state().store.as_mut().unwrap()["status"]["image"] = "of-the-store".into();
+        setup.run(&format!("backups {store} {BUCKET}"));
+
+        let (_, job) = setup.writes().remove(0);
+        assert_eq!(job["spec"]["template"]["spec"]["containers"][0]["image"], image);
+    }
+}
+
+#[test]
 fn backups_until_and_history_pass_the_flags_of_the_client_to_their_jobs() {
     let point =
         json!({"point": {"until": "latest", "atMs": 0, "flush": {"database": 3, "keys": 2}, "shards": [], "bytes": 1}});

@@ -6,11 +6,9 @@ use std::net::{Ipv6Addr, SocketAddr};
 use clap::{Parser, Subcommand};
 use kvs_protocol::config::ADMIN_PORT;
 use kvs_protocol::version::long_version;
+use kvs_resources::image::DEFAULT_SERVER_IMAGE;
 
 use crate::names;
-
-/// The server image that belongs to this version of the operator.
-pub(crate) const DEFAULT_SERVER_IMAGE: &str = concat!("localhost/aryavarth/kvs-server:", env!("CARGO_PKG_VERSION"));
 
 /// The Kubernetes operator of Aryavarth KVS.
 #[derive(Debug, Parser)]

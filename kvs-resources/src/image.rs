@@ -1,6 +1,9 @@
-//! Derives the tag and the pull policy from the name of an image.
+//! Names the default image, and derives the tag and the pull policy from the name of an image.
 
 use crate::crd::{ImagePullPolicy, KvsStoreSpec};
+
+/// The server image of this release.
+pub const DEFAULT_SERVER_IMAGE: &str = concat!("localhost/aryavarth/kvs-server:", env!("CARGO_PKG_VERSION"));
 
 /// The tag of an image; `None` if it has no tag or only a digest.
 #[must_use]

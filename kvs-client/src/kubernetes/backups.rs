@@ -6,22 +6,20 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
-use kube::api::{ListParams, LogParams};
+use kube::api::LogParams;
 use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_protocol::kubernetes::layout::TERMINATION_LOG;
 use kvs_protocol::termination::TerminationMessage;
+use kvs_resources::image::DEFAULT_SERVER_IMAGE;
 use kvs_resources::names;
 use kvs_resources::pods::{Access, Size};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::collect::DEPLOYMENT_SELECTOR;
 use super::job::{self, Job, State};
 use super::logs::READ_LOGS;
 use super::target::Target;
@@ -224,12 +222,9 @@ impl Reader<'_> {
         let mut command = [command, &[&location, "--termination-log", TERMINATION_LOG]].concat();
         command.extend(flags.iter().map(String::as_str));
         let Self { cluster, store, limit, .. } = *self;
-        let image = match self.image {
-            Some(image) => image.to_owned(),
-            None => default_image(cluster, store).await?,
-        };
+        let image = self.image.unwrap_or_else(|| default_image(store));
         let signals = DeferredSignals::begin();
-        let job = Job::create(cluster, &manifest(store, target, &command, &image, limit)).await?;
+        let job = Job::create(cluster, &manifest(store, target, &command, image, limit)).await?;
         let log = signals.interruptible(read(cluster, &job, target, limit)).await;
         if let Err(error) = job.delete().await {
             print_info(&format!("Job {} was not deleted: {error}", job.name));
@@ -256,22 +251,10 @@ pub(super) fn manifest(
     job
 }
 
-/// The store's own image or the operator's default. The image that the pods run comes last, because it may be older.
-pub(super) async fn default_image(cluster: &Cluster, store: &StoreObject) -> Result<String, ClusterError> {
-    if let Some(image) = &store.spec.image {
-        return Ok(image.clone());
-    }
-    let deployments = Api::<Deployment>::all(cluster.client.clone());
-    let operators = cluster.list(deployments, ListParams::default().labels(DEPLOYMENT_SELECTOR)).await;
-    let containers = operators.iter().flatten().map(|operator| &operator["spec"]["template"]["spec"]["containers"]);
-    let containers = containers.filter_map(Value::as_array).flatten();
-    let variables = containers.filter_map(|container| container["env"].as_array()).flatten();
-    let defaults =
-        variables.filter(|variable| variable["name"] == "KVS_SERVER_IMAGE").filter_map(|found| found["value"].as_str());
-    defaults.chain(store.status.image.as_deref()).find(|image| !image.is_empty()).map(str::to_owned).ok_or_else(|| {
-        let cause = operators.as_ref().err().map_or_else(|| "no operator is installed".to_owned(), ClusterError::short);
-        ClusterError::WrongState(format!("cannot find the server's image ({cause}); name it with --image IMAGE"))
-    })
+/// The image of the store, or else that of this release. A Job gets the keys of a bucket, so nothing outside the store
+/// may choose its image.
+pub(super) fn default_image(store: &StoreObject) -> &str {
+    store.spec.image.as_deref().or(store.status.image.as_deref()).unwrap_or(DEFAULT_SERVER_IMAGE)
 }
 
 /// Waits for the Job, and returns its log.

@@ -35,8 +35,8 @@ pub(super) const PART_LIMIT: Duration = Duration::from_secs(3);
 /// `/metrics` response.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The label selector for the operator's Deployment. The Deployment can't be found by name, because its name depends on
-/// the Helm release. The selector matches no store, because stores have no Deployment.
-pub(super) const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
+/// the Helm release. The selector leaves out the archivers, which the operator manages.
+const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs,app.kubernetes.io/managed-by!=kvs-operator";
 /// The name of the operator's Lease.
 const LEASE: &str = "kvs-operator";
 /// The name of the CRD of KvsStore.

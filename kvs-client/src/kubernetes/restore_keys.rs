@@ -58,7 +58,7 @@ pub(super) async fn run(
     let selection = &flags.keys.selection(connection.db.unwrap_or(0), connection.has_db_flag)?;
     let (store, limit) = (&cluster.store(&id.name).await?, flags.wait.limit_of_a_step());
     shards::require_whole(store, id)?;
-    let image = default_image(cluster, store).await?;
+    let image = default_image(store).to_owned();
     let request = Request { database: Some(selection.database), ..Request::of_restore(flags)? };
     let reader = Reader { cluster, store, image: Some(&image), limit };
     let data = Data::find(&reader, id, &request).await?;

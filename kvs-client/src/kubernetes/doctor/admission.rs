@@ -51,7 +51,7 @@ pub(super) async fn find(
 ) -> Result<Option<Finding>, ClusterError> {
     let Some(target) = target(cluster, store).await else { return Ok(None) };
     target.require_readable()?;
-    let image = backups::default_image(cluster, store).await?;
+    let image = backups::default_image(store).to_owned();
     let listing = backups::manifest(store, &target, &["/kvs-client", "backups"], &image, Duration::from_secs(60));
     let restore = in_place::trial_job(id, store, &target, &image);
     let listing_pod = json!(listing.spec.as_ref().map(|spec| &spec.template));

@@ -26,15 +26,8 @@ pub(super) fn find(collected: &Collected) -> Option<Finding> {
         None => collected.store.warning(reasons::DEFINITION_OLD)?.message,
     };
     let description = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
-    let text = |field: &str| operator.and_then(|operator| operator["metadata"][field].as_str());
-    // Suggest getting the CRDs from the running operator, whose `crd` command prints them.
-    let print = match (text("namespace"), text("name")) {
-        (Some(namespace), Some(name)) => {
-            format!("kubectl --namespace {namespace} exec deployment/{name} -- /kvs-operator crd")
-        }
-        _ => "cat deploy/crds.yaml".to_owned(),
-    };
-    let next = format!("{print} | kubectl apply --server-side --force-conflicts --filename -");
+    // Any tenant can create a Deployment that looks like the operator, so the CRDs must not come from that.
+    let next = "kubectl apply --server-side --force-conflicts --filename deploy/crds.yaml".to_owned();
     Some(Finding::new("DefinitionTooOld", description, evidence, next))
 }
 

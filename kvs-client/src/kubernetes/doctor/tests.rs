@@ -153,7 +153,7 @@ fn each_fault_gives_one_finding_with_a_next_command() {
         (volume_full, "VolumeFull", "orders-0", "edit kvsstore orders"),
         (class_missing, "StorageClassMissing", "fats", "kubectl get storageclasses"),
         (pod_refused, "PodRefused", "exceeded quota: small", "--namespace shop describe statefulset orders"),
-        (outdated_crd, "DefinitionTooOld", "is lost", "exec deployment/kvs-operator -- /kvs-operator crd |"),
+        (outdated_crd, "DefinitionTooOld", "is lost", "--filename deploy/crds.yaml"),
         (operator_down, "OperatorDown", "kvs-system/kvs-operator", "describe deployment kvs-operator"),
         (open_to_network, "OpenToNetwork", "every client", "edit kvsstore orders"),
         (spec_refused, "SpecRefused", "can't shrink", "edit kvsstore orders"),

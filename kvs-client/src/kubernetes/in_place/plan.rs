@@ -59,7 +59,7 @@ pub(super) async fn find(
         return refuse(format!("{id} has no restore to continue, so nothing was changed{}", last.unwrap_or_default()));
     }
     let nodes = nodes(cluster, id, store).await?;
-    let image = default_image(cluster, store).await?;
+    let image = default_image(store).to_owned();
     let reader = Reader { cluster, store, image: Some(&image), limit: flags.wait.limit_of_a_step() };
     let data = Data::find(&reader, id, &Request::of_restore(flags)?).await?;
     let existing = shards::all(store).len();
