@@ -82,7 +82,7 @@ pub use lua::fuzzing;
 pub use registrations::{Registration, Registrations};
 pub use replies::Format;
 pub use report::{Report, Reporter};
-pub use rights::{Rights, RuleFields, Rules};
+pub use rights::{Rights, Rules};
 pub use row::Row;
 pub use rule_reader::read_rules;
 pub use scope::Scope;

@@ -6,11 +6,10 @@
 
 use std::sync::Arc;
 
-use kvs_protocol::queues::{HOLD_INDEX, queue_of_abandoned, queue_of_held, stands_for};
+use kvs_protocol::queues::{HOLD_INDEX, queue_of_abandoned, queue_of_held};
 use kvs_protocol::refusal::Refusal;
-use kvs_protocol::resp::Pattern;
+use kvs_protocol::rules::{Names, RuleFields};
 use kvs_protocol::{ErrorCode, WireError};
-use serde::{Deserialize, Serialize};
 
 use crate::scope::Scope;
 use crate::statistics::CommandId;
@@ -18,22 +17,12 @@ use crate::statistics::CommandId;
 /// An error lists this many of the permitted names.
 const LISTED_NAMES: usize = 8;
 
-/// The rules of a token, as its file has them. A missing list limits nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RuleFields {
-    /// The permitted keys: names, and prefixes with a trailing `*`.
-    pub keys: Option<Vec<String>>,
-    /// The permitted channels, in the same form.
-    pub channels: Option<Vec<String>>,
-    /// The commands and categories that are taken away, such as `-keys` and `-@scripting`.
-    pub commands: Vec<String>,
-}
-
 /// Valid rules; see [`read_rules`](crate::read_rules).
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rules {
     pub(crate) fields: RuleFields,
+    pub(crate) keys: Option<Names>,
+    pub(crate) channels: Option<Names>,
     /// The commands that `fields` takes away, in ascending order.
     pub(crate) denied: Vec<CommandId>,
     /// Whether the rules permit each command that has a shortcut, with any key.
@@ -44,7 +33,7 @@ impl Rules {
     /// Whether the token is limited to some keys or channels.
     #[must_use]
     pub const fn limit_names(&self) -> bool {
-        self.fields.keys.is_some() || self.fields.channels.is_some()
+        self.fields.limit_names()
     }
 }
 
@@ -94,21 +83,20 @@ impl Rights {
     /// Whether a prefix lies within a permitted one.
     #[must_use]
     pub fn permit_key_prefix(&self, prefix: &[u8]) -> bool {
-        self.keys().is_none_or(|keys| has_prefix(keys, prefix))
+        self.keys().is_none_or(|keys| keys.has_all_with(prefix))
     }
 
     /// The name of a channel of the keyspace contains a key, which must be permitted too.
     pub(crate) fn permit_channel(&self, name: &[u8]) -> bool {
         let Some(rules) = &self.rules else { return true };
-        let is_listed = rules.fields.channels.as_ref().is_none_or(|channels| has_name(channels, name));
+        let is_listed = rules.channels.as_ref().is_none_or(|channels| channels.has(name));
         is_listed && key_of_channel(name).is_none_or(|key| self.permit_key(key))
     }
 
     /// Whether each channel that a pattern matches is among the permitted ones.
     pub(crate) fn permit_pattern(&self, text: &[u8]) -> bool {
-        let Some(channels) = self.channels() else { return true };
-        let prefix = Pattern::new(text).map(|pattern| pattern.prefix()).unwrap_or_default();
-        if prefix == text { has_name(channels, text) } else { has_prefix(channels, &prefix) }
+        let channels = self.rules.as_ref().and_then(|rules| rules.channels.as_ref());
+        channels.is_none_or(|channels| channels.has_all_matching(text))
     }
 
     pub(crate) fn permit_command(&self, command: CommandId) -> bool {
@@ -118,46 +106,37 @@ impl Rights {
     /// Like [`permit_key`](Self::permit_key), with an error for the client.
     #[inline]
     pub(crate) fn check_key(&self, name: &[u8]) -> Result<(), WireError> {
-        if self.permit_key(name) { Ok(()) } else { Err(forbidden_name("key", self.keys())) }
+        if self.permit_key(name) { Ok(()) } else { Err(self.forbidden_key()) }
     }
 
     /// Refuses a prefix that no permitted key can have, because an empty result would hide a wrong token.
     pub(crate) fn check_some_key_with(&self, prefix: &[u8]) -> Result<(), WireError> {
         let Some(keys) = self.keys() else { return Ok(()) };
         // The name of held jobs has that of their queue after a brace.
-        let may_exist = matches!(prefix, [] | [b'{', ..])
-            || keys.iter().any(|entry| stands_for(entry, prefix) || entry.as_bytes().starts_with(prefix));
-        if may_exist { Ok(()) } else { Err(forbidden_name("key", Some(keys))) }
+        let may_exist = matches!(prefix, [] | [b'{', ..]) || keys.may_have_some_with(prefix);
+        if may_exist { Ok(()) } else { Err(self.forbidden_key()) }
+    }
+
+    fn forbidden_key(&self) -> WireError {
+        forbidden_name("key", self.rules.as_ref().and_then(|rules| rules.fields.keys.as_deref()))
     }
 
     /// The error for a channel or a pattern that is not permitted.
     pub(crate) fn forbidden_channel(&self) -> WireError {
-        forbidden_name("channel", self.channels())
+        forbidden_name("channel", self.rules.as_ref().and_then(|rules| rules.fields.channels.as_deref()))
     }
 
     #[inline]
-    fn keys(&self) -> Option<&[String]> {
-        self.rules.as_ref()?.fields.keys.as_deref()
-    }
-
-    fn channels(&self) -> Option<&[String]> {
-        self.rules.as_ref()?.fields.channels.as_deref()
+    fn keys(&self) -> Option<&Names> {
+        self.rules.as_ref()?.keys.as_ref()
     }
 }
 
-fn has_name(permitted: &[String], name: &[u8]) -> bool {
-    permitted.iter().any(|entry| stands_for(entry, name))
-}
-
-fn has_prefix(permitted: &[String], prefix: &[u8]) -> bool {
-    permitted.iter().any(|entry| entry.ends_with('*') && stands_for(entry, prefix))
-}
-
-fn has_key(permitted: &[String], mut name: &[u8]) -> bool {
+fn has_key(permitted: &Names, mut name: &[u8]) -> bool {
     while let Some(queue) = queue_of_held(name).or_else(|| queue_of_abandoned(name)) {
         name = queue;
     }
-    name != HOLD_INDEX && has_name(permitted, name)
+    name != HOLD_INDEX && permitted.has(name)
 }
 
 /// The key in a name such as `__keyspace@0__:cart:17`.

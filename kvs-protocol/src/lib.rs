@@ -52,6 +52,7 @@ pub mod release;
 mod request;
 pub mod resp;
 mod response;
+pub mod rules;
 pub mod secrets;
 pub mod shards;
 pub mod slow;

@@ -88,6 +88,11 @@ impl Pattern {
         self.elements.iter().map_while(literal).collect()
     }
 
+    /// Whether a matching text still matches with any further bytes.
+    pub(crate) fn ends_with_star(&self) -> bool {
+        self.elements.last() == Some(&Element::Any)
+    }
+
     /// Prepares the pattern for matching many texts.
     #[must_use]
     pub fn matcher(&self) -> Matcher<'_> {

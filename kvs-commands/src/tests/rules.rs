@@ -6,11 +6,12 @@ use std::sync::Arc;
 use kvs_engine::database::is_internal;
 use kvs_engine::{Limits, Program as _};
 use kvs_protocol::resp::{Splitter, Version, Words};
+use kvs_protocol::rules::RuleFields;
 use kvs_testing::transcript::{Section, sections};
 
 use crate::command::Command;
 use crate::row::Row;
-use crate::{Batch, CommandId, Rights, RuleFields, Scope, read_rules, rows, table};
+use crate::{Batch, CommandId, Rights, Scope, read_rules, rows, table};
 
 fn fields(json: &str) -> RuleFields {
     let mut fields = serde_json::json!({"commands": []});
@@ -115,6 +116,27 @@ fn a_pattern_must_lie_within_a_permitted_prefix() {
     }
 }
 
+/// Redisson derives such names from the name of a lock.
+#[test]
+fn a_rule_with_wildcards_permits_what_it_matches() {
+    let rights = rights(r#"{"keys": ["*{shop:*", "cart:?:[ab]"], "channels": ["*{shop:*", "news:?"]}"#);
+    for key in ["redisson_unlock_latch:{shop:report}:1", "{shop:", "cart:1:a"] {
+        assert!(rights.permit_key(key.as_bytes()), "{key}");
+    }
+    for key in ["redisson_unlock_latch:{bank:report}:1", "shop:report", "cart:1:c", "cart:1:ab", "cart:?:[ab]"] {
+        assert!(!rights.permit_key(key.as_bytes()), "{key}");
+    }
+    assert!(rights.permit_key_prefix(b"lock:{shop:") && !rights.permit_key_prefix(b"cart:1:a"));
+    assert!(rights.check_some_key_with(b"lock:").is_ok());
+
+    for pattern in ["*{shop:*", "lock:{shop:*", "news:?", "news:1"] {
+        assert!(rights.permit_pattern(pattern.as_bytes()), "{pattern}");
+    }
+    for pattern in ["*", "*{shop*", "news:*", "news:1*"] {
+        assert!(!rights.permit_pattern(pattern.as_bytes()), "{pattern}");
+    }
+}
+
 #[test]
 fn an_item_takes_away_its_commands_and_no_others() {
     for (item, denied, permitted) in [
@@ -139,7 +161,7 @@ fn an_item_takes_away_its_commands_and_no_others() {
 #[test]
 fn an_item_that_would_not_limit_what_it_seems_to_is_refused() {
     let commands = ["keys", "+get", "-kyes", "-@dangerous", "-@all", "-", "-select", "-client|lsit"];
-    let names = ["", "~shop:*", "%R~shop:*", "shop:*:cart", "shop:?", "shop:[ab]*"];
+    let names = ["", "~shop:*", "%R~shop:*", &"?".repeat(129)];
     for (field, items) in [("commands", &commands[..]), ("keys", &names), ("channels", &names)] {
         for item in items {
             let error = read_rules(fields(&format!(r#"{{"{field}": ["{item}"]}}"#))).unwrap_err();

@@ -10,9 +10,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hex::FromHex as _;
-use kvs_commands::{RuleFields, Rules, Scope, read_rules};
+use kvs_commands::{Rules, Scope, read_rules};
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::names::Role;
+use kvs_protocol::rules::RuleFields;
 use serde::{Deserialize, Deserializer};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
 use zeroize::Zeroizing;
@@ -526,7 +527,7 @@ mod tests {
             ("canary and more", "`tokens`"),
             ("tokens: [canary", "line "),
             ("certificates:\n- {name: a, role: read}\n", "entry 1 of `certificates`"),
-            ("certificates: [{name: a, role: read, dns: a, keys: [a, can*ary]}]", "`certificates`: item 2 of `keys`"),
+            ("certificates: [{name: a, role: read, dns: a, keys: [a, ~canary]}]", "`certificates`: item 2 of `keys`"),
             ("tokens: [{name: a, role: read, token: x, commands: [-canary]}]", "`tokens`: item 1 of `commands`"),
             (
                 "tokens: [{name: a, role: read, token: x, keys: [a]}, {name: b, role: read, token: x, keys: [b]}]",
