@@ -29,14 +29,6 @@ pub struct Rules {
     pub permit_shortcuts: bool,
 }
 
-impl Rules {
-    /// Whether the token is limited to some keys or channels.
-    #[must_use]
-    pub const fn limit_names(&self) -> bool {
-        self.fields.limit_names()
-    }
-}
-
 /// The limits of one client. The default permits no database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {

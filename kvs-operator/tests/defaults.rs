@@ -8,6 +8,7 @@ use crate::support::store_as_written;
 
 const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
 const TOKEN_SECRET: &str = "/api/v1/namespaces/shop/secrets/orders-token";
+const OWN_SECRET: &str = "/api/v1/namespaces/shop/secrets/own";
 
 impl Fixture {
     fn as_written(spec: &str) -> Self {
@@ -20,6 +21,18 @@ impl Fixture {
     fn with_former_volume() -> Self {
         let fixture = Self::as_written("{}");
         fixture.server.put(CLAIM, json!({"metadata": {"name": "data-orders-0"}}));
+        fixture
+    }
+
+    /// A store with pods, whose manifest has no `auth`.
+    async fn with_default_token() -> Self {
+        let fixture = Self::as_written("{}");
+        let metadata = json!({"name": "orders-token", "labels": {"app.kubernetes.io/managed-by": "kvs-operator"}});
+        fixture.server.put(TOKEN_SECRET, json!({"metadata": metadata, "data": {"token": "dG9rZW4="}}));
+        for _ in 0..2 {
+            fixture.reconcile().await.unwrap();
+        }
+        assert!(fixture.template().to_string().contains("orders-token"));
         fixture
     }
 
@@ -36,6 +49,10 @@ impl Fixture {
         assert_eq!(accepted["status"], "False");
         assert!(accepted["message"].as_str().unwrap().contains("auth: {mode: None}"), "{accepted}");
     }
+}
+
+fn own_token() -> Value {
+    json!({"mode": "Token", "tokenSecretRef": {"name": "own", "key": "token"}})
 }
 
 fn generated_token() -> Value {
@@ -127,4 +144,23 @@ async fn a_standby_gets_no_token_of_its_own() {
 
     fixture.assert_refusal_names_the_way_out();
     assert!(fixture.auth().is_null() && fixture.server.get(SET).is_none());
+}
+
+#[tokio::test]
+async fn a_mistyped_token_list_is_reported_and_reaches_no_pod() {
+    let fixture = Fixture::with_default_token().await;
+    let template = fixture.template();
+    let tokens = k8s_openapi::ByteString(b"tokens: [{name: app, role: writer, token: canary}]".into());
+    fixture.server.put(OWN_SECRET, json!({"metadata": {"name": "own"}, "data": {"token": tokens}}));
+    fixture.change("auth", own_token());
+    fixture.reconcile().await.unwrap();
+
+    let status = fixture.server.get(STORE).unwrap()["status"].to_string();
+    assert!(status.contains("TokenUnusable") && status.contains("line 1 column 28"), "{status}");
+    assert!(!status.contains("canary"), "{status}");
+    assert_eq!(fixture.template(), template);
+
+    fixture.change("auth", Value::Null);
+    fixture.reconcile().await.unwrap();
+    assert_eq!(fixture.auth(), generated_token(), "the revert must work");
 }

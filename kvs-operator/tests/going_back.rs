@@ -23,8 +23,9 @@ impl World {
     fn new(spec: &str) -> Self {
         let (server, client) = ApiServer::start();
         server.put(STORE, json!(store_with(spec)));
-        // The token file is `tokens: [{sha256: a}]`.
-        let data = json!({"AWS_ACCESS_KEY_ID": "YQ==", "AWS_SECRET_ACCESS_KEY": "Yg==", "token": "dG9rZW5zOiBbe3NoYTI1NjogYX1d"});
+        let tokens = format!("tokens: [{{name: a, role: write, sha256: {}}}]", "a".repeat(64));
+        let tokens = k8s_openapi::ByteString(tokens.into());
+        let data = json!({"AWS_ACCESS_KEY_ID": "YQ==", "AWS_SECRET_ACCESS_KEY": "Yg==", "token": tokens});
         server.put("/api/v1/namespaces/shop/secrets/keys", json!({"metadata": {"name": "keys"}, "data": data}));
         Self { server, client }
     }

@@ -33,6 +33,8 @@ pub mod config;
 mod connect;
 #[cfg(feature = "tls")]
 pub mod crypto;
+#[cfg(feature = "tls")]
+pub mod digest;
 mod error_code;
 pub mod events;
 mod frame;
@@ -60,8 +62,11 @@ pub mod status;
 pub mod termination;
 mod text;
 pub mod text_file;
+#[cfg(feature = "tls")]
+pub mod token_file;
 pub mod version;
 pub mod watch;
+pub mod yaml;
 
 pub use client::{Client, ClientError, RequestSender, ResponseReceiver};
 #[cfg(feature = "tls")]

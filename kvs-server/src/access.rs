@@ -24,9 +24,9 @@ use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, Token, Verb, WireError};
 use tokio::runtime::Handle;
 
-use crate::digest::{Digest, digest};
 use crate::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
 use crate::metrics::Metrics;
+use kvs_protocol::digest::{Digest, digest};
 
 pub(crate) use credentials::Credentials;
 use grant::{Checks, Grant};

@@ -28,7 +28,6 @@ mod commands;
 mod connection;
 mod data_dir;
 mod diagnostics;
-mod digest;
 mod error;
 mod handler;
 mod health;

@@ -210,11 +210,6 @@ pub(crate) const TLS_BUFFER_BYTES: usize = 16 * 1024;
 pub(crate) const FILE_CHECK: Duration = Duration::from_millis(500);
 /// Maximum size of a configuration, certificate or token file, in bytes.
 pub(crate) const MAX_FILE_BYTES: u64 = 1024 * 1024;
-/// Maximum nesting of lists and maps in a configuration or token file. The time of the YAML parser grows with the
-/// square of the depth.
-pub(crate) const MAX_YAML_DEPTH: usize = 128;
-/// Maximum number of aliases in a configuration or token file. Each alias can copy most of the file.
-pub(crate) const MAX_YAML_ALIASES: usize = 128;
 
 /// A request that takes at least this long is added to the slow log. The time is far longer than an fsync of a healthy
 /// disk.

@@ -12,7 +12,6 @@ pub(crate) mod queues;
 pub(crate) mod replication;
 pub(crate) mod shards;
 mod tls;
-pub(crate) mod yaml;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

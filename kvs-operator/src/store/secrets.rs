@@ -13,8 +13,8 @@ use kube::ResourceExt as _;
 use kvs_protocol::certificate::validity;
 use kvs_protocol::crypto;
 use kvs_protocol::text_file;
+use kvs_protocol::token_file::{TokenFile, check_of};
 use kvs_resources::reasons;
-use ring::digest::{SHA256, digest};
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject as _;
@@ -151,13 +151,12 @@ pub fn check_token(
     let SecretKeyRef { name, key } = wanted;
     let secret = secret.ok_or_else(|| missing(name, &store.namespace, &format!("the token under the key {key}")))?;
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
-    if std::str::from_utf8(&text_file::decode(bytes)).is_ok_and(|text| !text.trim().is_empty()) {
-        let hash = digest(&SHA256, bytes);
-        let check = u16::from_be_bytes([hash.as_ref()[0], hash.as_ref()[1]]);
-        return Ok(TokenVersion { resource_version: secret.resource_version().unwrap_or_default(), check });
-    }
-    let message = format!("key {key} of Secret {name} has no text; set it to a token, or to the list of tokens");
-    Err(Problem::blocks(reasons::TOKEN_UNUSABLE, message))
+    let unusable = |cause| Problem::blocks(reasons::TOKEN_UNUSABLE, format!("key {key} of Secret {name}: {cause}"));
+    let text = text_file::decode(bytes);
+    let text = std::str::from_utf8(&text).ok().filter(|text| !text.trim().is_empty());
+    let text = text.ok_or_else(|| unusable("it has no text; set it to a token, or to the list of tokens".into()))?;
+    TokenFile::parse(text).map_err(unusable)?;
+    Ok(TokenVersion { resource_version: secret.resource_version().unwrap_or_default(), check: check_of(bytes) })
 }
 
 /// Checks the Secret that holds the TLS certificate and its private key.

@@ -1,42 +1,23 @@
-//! Reads the file of accepted tokens and client certificates into `Credentials`, which looks up the rights of a client.
+//! Loads the token file into `Credentials`, which looks up the rights of a client.
 //!
-//! Invariants:
-//! * errors never quote the file, because any text in it may be a secret;
-//! * only the SHA-256 of a token is kept in memory;
-//! * a lookup takes the same time for valid and invalid tokens.
+//! Invariant: a lookup takes the same time for valid and invalid tokens.
 
-use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use hex::FromHex as _;
 use kvs_commands::{Rules, Scope, read_rules};
-use kvs_protocol::limits::DATABASES;
-use kvs_protocol::names::Role;
+use kvs_protocol::digest::Digest;
 use kvs_protocol::rules::RuleFields;
-use serde::{Deserialize, Deserializer};
+use kvs_protocol::token_file::{self, Permissions, TokenFile};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
-use zeroize::Zeroizing;
 
 use super::grant::{Checks, Grant};
-use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::settings::files::{file_error, read_file, text_of};
-use crate::settings::yaml;
 
-/// Maximum number of entries in the token file. A limit is needed because each authentication attempt scans them all.
-const MAX_ENTRIES: usize = 1024;
-/// The longest token, in bytes.
-const MAX_TOKEN_BYTES: usize = 1024;
-/// Minimum recommended length of a token, in bytes. Shorter tokens can be guessed.
-const GOOD_TOKEN_BYTES: usize = 16;
 /// The logs show at most this many characters of the name of an entry.
 const MAX_NAME_CHARS: usize = 128;
-/// Describes the format of an entry. Error messages include this text.
-const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and `token` or `sha256`, an entry of \
-    `certificates` has `name`, `role` and `dns` or `uri`; both may have `databases` (a list of numbers), \
-    `flush: false`, and `keys`, `channels` and `commands` (lists of texts)";
 
 /// The name of an entry, as the logs show it.
 type Name = Option<Arc<str>>;
@@ -70,76 +51,6 @@ pub(crate) struct Credentials {
     short_tokens: usize,
     /// See [`Status::tokens_check`](kvs_protocol::status::Status::tokens_check).
     pub(super) check: Option<u16>,
-}
-
-/// The structure of the token file, as serde parses it.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct File {
-    #[serde(default)]
-    tokens: Vec<TokenEntry>,
-    #[serde(default)]
-    certificates: Vec<CertificateEntry>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TokenEntry {
-    name: String,
-    role: Role,
-    #[serde(default, deserialize_with = "given")]
-    databases: Limit<Vec<u8>>,
-    #[serde(default, deserialize_with = "given")]
-    flush: Limit<bool>,
-    #[serde(default, deserialize_with = "given")]
-    keys: Limit<Vec<String>>,
-    #[serde(default, deserialize_with = "given")]
-    channels: Limit<Vec<String>>,
-    #[serde(default, deserialize_with = "given")]
-    commands: Limit<Vec<String>>,
-    #[serde(default, deserialize_with = "secret")]
-    token: Option<Zeroizing<String>>,
-    sha256: Option<String>,
-}
-
-/// A limit of an entry: `None` if the field is missing, and `Some(None)` if its value is left empty.
-type Limit<T> = Option<Option<T>>;
-
-/// The fields that tokens and certificates share.
-struct Limits {
-    databases: Limit<Vec<u8>>,
-    flush: Limit<bool>,
-    keys: Limit<Vec<String>>,
-    channels: Limit<Vec<String>>,
-    commands: Limit<Vec<String>>,
-}
-
-fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Limit<T>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
-}
-
-/// Deserializes a secret, which is overwritten in memory when it is dropped.
-fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Zeroizing<String>>, D::Error> {
-    Ok(Option::<String>::deserialize(deserializer)?.map(Zeroizing::new))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CertificateEntry {
-    name: String,
-    role: Role,
-    #[serde(default, deserialize_with = "given")]
-    databases: Limit<Vec<u8>>,
-    #[serde(default, deserialize_with = "given")]
-    flush: Limit<bool>,
-    #[serde(default, deserialize_with = "given")]
-    keys: Limit<Vec<String>>,
-    #[serde(default, deserialize_with = "given")]
-    channels: Limit<Vec<String>>,
-    #[serde(default, deserialize_with = "given")]
-    commands: Limit<Vec<String>>,
-    dns: Option<String>,
-    uri: Option<String>,
 }
 
 impl Credentials {
@@ -178,89 +89,14 @@ impl Credentials {
             .map_err(str::to_owned)
             .and_then(|text| Self::parse(&text))
             .map_err(|cause| file_error("auth-tokens", path, cause))?;
-        let [high, low, ..] = digest(&bytes);
-        Ok(Self { check: (credentials.short_tokens == 0).then_some(u16::from_be_bytes([high, low])), ..credentials })
+        Ok(Self { check: (credentials.short_tokens == 0).then(|| token_file::check_of(&bytes)), ..credentials })
     }
 
-    /// Parses the file's text. If the text is a single word, that word is the only token and has the role `write`.
-    ///
-    /// # Errors
-    /// Returns a message that describes the mistake and its position, without quoting the file.
+    /// Like [`TokenFile::parse`], and also refuses an unknown command.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let word = text.trim();
-        if word.is_empty() {
-            return Err(format!("the file is empty; {FORM}"));
-        }
-        yaml::check_limits(text)?;
-        let mut credentials = Self::default();
-        if !word.contains(char::is_whitespace) && !is_meant_as_yaml(word) {
-            if is_empty_document(word) {
-                return Err(format!("the file has no entries; {FORM}"));
-            }
-            credentials.add_token(Some(word), None, Entry::UNLIMITED, "")?;
-            return Ok(credentials);
-        }
-        let file: File = serde_yaml::from_str(text).map_err(|error| {
-            let place = error.location().map(|place| format!(" at line {} column {}", place.line(), place.column()));
-            format!("not understood{}{}{}; {FORM}", place.unwrap_or_default(), cause_of(&error), yaml::advice(text))
-        })?;
-        if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
-            return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
-        }
-        let mut names = HashSet::new();
-        for (number, fields) in (1..).zip(file.tokens) {
-            let TokenEntry { name, role, databases, flush, keys, channels, commands, token, sha256 } = fields;
-            let token = token.as_ref().map(|token| token.as_str());
-            check_name(&name, &mut names)
-                .and_then(|()| entry_of(&name, role, Limits { databases, flush, keys, channels, commands }))
-                .and_then(|entry| credentials.add_token(token, sha256, entry, &name))
-                .map_err(|cause| format!("entry {number} of `tokens`: {cause}"))?;
-        }
-        names.clear();
-        for (number, fields) in (1..).zip(file.certificates) {
-            let CertificateEntry { name, role, databases, flush, keys, channels, commands, dns, uri } = fields;
-            let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
-            let entry = check_name(&name, &mut names)
-                .and_then(|()| entry_of(&name, role, Limits { databases, flush, keys, channels, commands }))
-                .map_err(|cause| wrong(&cause))?;
-            let subject = dns.xor(uri).filter(|subject| !subject.is_empty());
-            let subject = subject.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?;
-            credentials.certificates.push((subject, entry));
-        }
-        Ok(credentials)
-    }
-
-    /// Adds a token that is given either as its text or as its SHA-256.
-    fn add_token(
-        &mut self,
-        token: Option<&str>,
-        sha256: Option<String>,
-        entry: Entry,
-        name: &str,
-    ) -> Result<(), String> {
-        let name_digest = digest(name.as_bytes());
-        let digest = match (token, sha256) {
-            (Some(token), None) if token.is_empty() || token.len() > MAX_TOKEN_BYTES => {
-                return Err(format!(
-                    "a token has 1 to {MAX_TOKEN_BYTES} bytes; generate one with openssl rand -hex 32"
-                ));
-            }
-            (Some(token), None) => digest(token.as_bytes()),
-            (None, Some(digits)) => Digest::from_hex(digits.trim())
-                .map_err(|_| "`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
-            _ => return Err("it needs one of `token` and `sha256`".to_owned()),
-        };
-        let has_other_rights = |other: &Entry| other.grant != entry.grant || other.rules != entry.rules;
-        if let Some(index) = self.tokens.iter().position(|(known, other)| *known == digest && has_other_rights(other)) {
-            return Err(format!(
-                "it has the token of entry {}, but another role or other limits; use different tokens",
-                index + 1
-            ));
-        }
-        self.short_tokens += usize::from(token.is_some_and(|token| token.len() < GOOD_TOKEN_BYTES));
-        let reveals_token = name_digest == digest || token.is_some_and(|token| name.contains(token));
-        self.tokens.push((digest, Entry { name: entry.name.filter(|_| !reveals_token), ..entry }));
-        Ok(())
+        let TokenFile { tokens, certificates, short_tokens } = TokenFile::parse(text)?;
+        let (tokens, certificates) = (entries("tokens", tokens)?, entries("certificates", certificates)?);
+        Ok(Self { tokens, certificates, short_tokens, ..Self::default() })
     }
 
     /// The rights of the token with this digest. Always compares all tokens, so that the duration does not reveal which
@@ -292,15 +128,6 @@ impl Credentials {
     }
 }
 
-/// The kind of a mistake. The parser's own message may quote a secret.
-fn cause_of(error: &serde_yaml::Error) -> &'static str {
-    match error.to_string() {
-        message if message.contains("unknown field") => ": that field is unknown",
-        message if message.contains("expected a sequence") => ": that value must be a list, in [ and ]",
-        _ => "",
-    }
-}
-
 /// A name as one word that can't break a line of `CLIENT LIST`.
 fn shown(name: &str) -> Name {
     let safe = |letter: char| if letter.is_ascii_graphic() && !"=\"'\\".contains(letter) { letter } else { '_' };
@@ -313,70 +140,35 @@ fn path_of(name: &str) -> &str {
     rest.strip_prefix("//").map_or(rest, |rest| rest.split_once('/').map_or("", |(_, path)| path))
 }
 
-fn entry_of(
-    name: &str,
-    role: Role,
-    Limits { databases, flush, keys, channels, commands }: Limits,
-) -> Result<Entry, String> {
-    let fields = RuleFields {
-        keys: value_of("keys", keys)?,
-        channels: value_of("channels", channels)?,
-        commands: value_of("commands", commands)?.unwrap_or_default(),
-    };
-    let rules = (fields != RuleFields::default()).then(|| read_rules(fields)).transpose()?;
+/// Converts the entries of one list of the file. `P` is what a client must prove to have.
+fn entries<P>(list: &str, parsed: Vec<(P, token_file::Entry)>) -> Result<Vec<(P, Entry)>, String> {
+    let mut entries = Vec::new();
+    for (number, (proof, entry)) in (1..).zip(parsed) {
+        entries.push((proof, entry_of(entry).map_err(|cause| format!("entry {number} of `{list}`: {cause}"))?));
+    }
+    Ok(entries)
+}
 
-    let mut scope = scope_of(value_of("databases", databases)?)?;
-    let may_flush = value_of("flush", flush)?.unwrap_or(true);
-    if !rules.as_ref().is_some_and(Rules::limit_names) {
-        scope = scope.and(Scope::ALL_NAMES).and(if may_flush { Scope::FLUSH } else { Scope::NOTHING });
+fn entry_of(token_file::Entry { name, permissions }: token_file::Entry) -> Result<Entry, String> {
+    let Permissions { role, databases, may_flush, rules } = permissions;
+    let mut scope = databases.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and);
+    if !rules.limit_names() {
+        scope = scope.and(Scope::ALL_NAMES);
+    }
+    if may_flush {
+        scope = scope.and(Scope::FLUSH);
     }
 
+    let rules = (rules != RuleFields::default()).then(|| read_rules(rules)).transpose()?;
     let grant = Grant { role, scope, checks: Checks::of(rules.as_ref()) };
-    Ok(Entry { grant, rules: rules.map(Arc::new), name: shown(name) })
-}
-
-/// Refuses a field without a value, because a template whose value is missing must not grant everything.
-fn value_of<T>(field: &str, limit: Limit<T>) -> Result<Option<T>, String> {
-    let advice = "give it a value, such as [] for an empty list. Without the field, there is no limit";
-    limit.map(|value| value.ok_or_else(|| format!("`{field}` is empty; {advice}"))).transpose()
-}
-
-fn scope_of(databases: Option<Vec<u8>>) -> Result<Scope, String> {
-    let Some(numbers) = databases else { return Ok(Scope::DATABASES) };
-    if numbers.is_empty() || numbers.iter().any(|number| *number >= DATABASES) {
-        return Err(format!("`databases` is a list of numbers from 0 to {}", DATABASES - 1));
-    }
-    Ok(numbers.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and))
-}
-
-/// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
-fn is_meant_as_yaml(word: &str) -> bool {
-    word.split_once(':').is_some_and(|(before, after)| {
-        before.starts_with('{') || after.is_empty() || matches!(before, "tokens" | "certificates")
-    })
-}
-
-/// Whether `word` parses as an empty YAML document, such as `null` or `{}`. A configuration template with missing
-/// values can produce such a word. The word is easy to guess, so it must not become a token.
-fn is_empty_document(word: &str) -> bool {
-    use serde_yaml::Value;
-    match serde_yaml::from_str(word) {
-        Ok(Value::Null | Value::Bool(_) | Value::Sequence(_) | Value::Mapping(_)) => true,
-        Ok(Value::String(text)) => text.is_empty(),
-        Ok(Value::Number(_) | Value::Tagged(_)) | Err(_) => false,
-    }
-}
-
-/// Checks that `name` is not empty and not yet in `names`, and then adds it to `names`.
-fn check_name(name: &str, names: &mut HashSet<String>) -> Result<(), String> {
-    if name.is_empty() || !names.insert(name.to_owned()) {
-        return Err("its `name` is empty or belongs to another entry; use a different name for each".to_owned());
-    }
-    Ok(())
+    Ok(Entry { grant, rules: rules.map(Arc::new), name: shown(&name) })
 }
 
 #[cfg(test)]
 mod tests {
+    use kvs_protocol::digest::digest;
+    use kvs_protocol::names::Role;
+
     use super::*;
 
     fn unlimited(role: Role) -> Option<Grant> {

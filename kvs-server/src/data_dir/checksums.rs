@@ -7,8 +7,8 @@ use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYT
 use ring::digest::{Context, SHA256};
 
 use super::small_file::{failed, if_exists};
-use crate::digest::digest;
 use crate::error::ServerError;
+use kvs_protocol::digest::digest;
 
 /// Size of the buffer for reading files, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;

@@ -16,8 +16,8 @@ use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums};
 
 use super::checksums::{damaged, mismatch, verify};
 use super::small_file::failed;
-use crate::digest::digest;
 use crate::error::ServerError;
+use kvs_protocol::digest::digest;
 
 /// Restores `backup` into the directory `scratch`, and checks every byte. See [`Restorer::is_opened_next`].
 pub(super) fn restore(

@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use super::identity::Identity;
 use super::{DataDir, small_file};
-use crate::digest::digest;
 use crate::error::ServerError;
 use crate::settings::Settings;
+use kvs_protocol::digest::digest;
 
 /// The environment variable with the directory of the records. It also makes a server on loopback write one.
 const STATE_VARIABLE: &str = "KVS_STATE_DIR";

@@ -51,8 +51,8 @@ use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, wi
 use super::standby_id;
 use super::standby_status::StandbyStatus;
 use super::{DataDir, checksums, download, other_writer};
-use crate::digest::digest;
 use crate::error::ServerError;
+use kvs_protocol::digest::digest;
 
 /// The *note*: a marker file that records from which backup a data directory was restored.
 pub(crate) const MARKER_NAME: &str = "restored.json";

@@ -10,9 +10,10 @@ use std::sync::OnceLock;
 
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::secrets::{file_name, without_input};
+use kvs_protocol::yaml;
 
 use super::files::{is_pipe, read_again, read_bounded, text_of};
-use super::{protections, yaml};
+use super::protections;
 use crate::error::ServerError;
 
 /// A configuration file.

@@ -18,9 +18,9 @@ use kvs_protocol::secrets::file_name;
 use kvs_protocol::text_file;
 use zeroize::Zeroizing;
 
-use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::limits::MAX_FILE_BYTES;
+use kvs_protocol::digest::{Digest, digest};
 
 /// Extra capacity for the read buffer, in bytes. Without it, the read would reallocate the buffer just to detect the
 /// end of the file.

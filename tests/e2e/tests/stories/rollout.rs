@@ -156,7 +156,8 @@ pub(super) async fn stops_at_the_first_shard(namespace: Namespace) -> TestResult
 pub(super) async fn keeps_the_configuration(namespace: Namespace) -> TestResult {
     let store = open_with_token(&namespace).await?;
     let connections = client(&store, "").await?;
-    let tokens = "tokens: [{name: app, role: readwrite, token: 0123456789abcdef0123456789abcdef}]";
+    // The operator finds every other mistake before a server does.
+    let tokens = "tokens: [{name: app, role: write, commands: [-kyes], token: 0123456789abcdef0123456789abcdef}]";
     secret(&namespace, "misspelled", &[("token", tokens)]).await?;
 
     let before = uids(&store).await?;

@@ -3,11 +3,18 @@
 //!
 //! Invariant: a message never quotes the text, because the text may contain a secret.
 
-use crate::limits::{MAX_YAML_ALIASES, MAX_YAML_DEPTH};
+/// Maximum nesting of lists and maps in a configuration or token file. The time of the YAML parser grows with the
+/// square of the depth.
+const MAX_YAML_DEPTH: usize = 128;
+/// Maximum number of aliases in a configuration or token file. Each alias can copy most of the file.
+const MAX_YAML_ALIASES: usize = 128;
 
 /// Refuses a text that is nested too deeply or has too many aliases. The parser has no such limits for its first pass.
 /// The check counts characters, also in quotes and comments: no real file comes near the limits.
-pub(crate) fn check_limits(text: &str) -> Result<(), String> {
+///
+/// # Errors
+/// Names the limit.
+pub fn check_limits(text: &str) -> Result<(), String> {
     let mut depth = 0_usize;
     for (number, line) in (1..).zip(text.lines()) {
         let mut deepest = line.split_ascii_whitespace().take_while(|word| matches!(*word, "-" | "?")).count();
@@ -31,7 +38,8 @@ pub(crate) fn check_limits(text: &str) -> Result<(), String> {
 }
 
 /// Advice to append to the parser's error, if the text has a usual mistake of copying or editing; otherwise empty.
-pub(crate) fn advice(text: &str) -> String {
+#[must_use]
+pub fn advice(text: &str) -> String {
     let mistake = |line: &str| match line.trim_start_matches(' ') {
         line if line.starts_with('#') => None,
         line if line.starts_with('\t') => Some("is indented with a tab; use spaces"),
