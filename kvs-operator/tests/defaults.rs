@@ -17,13 +17,6 @@ impl Fixture {
         fixture
     }
 
-    /// A new store beside the volume of a deleted one.
-    fn with_former_volume() -> Self {
-        let fixture = Self::as_written("{}");
-        fixture.server.put(CLAIM, json!({"metadata": {"name": "data-orders-0"}}));
-        fixture
-    }
-
     /// A store with pods, whose manifest has no `auth`.
     async fn with_default_token() -> Self {
         let fixture = Self::as_written("{}");
@@ -99,9 +92,10 @@ async fn an_open_store_stays_open_with_a_warning_even_without_its_stateful_set()
 }
 
 #[tokio::test]
-async fn a_removed_auth_does_not_open_a_store() {
-    let fixture = Fixture::new("{auth: {mode: Token, generateToken: true}}");
-    fixture.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}, "data": {"token": "dG9rZW4="}}));
+async fn a_removed_auth_neither_opens_a_store_nor_revives_its_former_token() {
+    let fixture = Fixture::with_default_token().await;
+    fixture.server.put(OWN_SECRET, json!({"metadata": {"name": "own"}, "data": {"token": "b3du"}}));
+    fixture.change("auth", own_token());
     fixture.reconcile().await.unwrap();
     let template = fixture.template();
 
@@ -112,29 +106,42 @@ async fn a_removed_auth_does_not_open_a_store() {
 }
 
 #[tokio::test]
-async fn a_revert_to_the_first_manifest_brings_the_default_token_back() {
-    let fixture = Fixture::as_written("{}");
-    fixture.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}, "data": {"token": "dG9rZW4="}}));
-    for _ in 0..2 {
-        fixture.reconcile().await.unwrap();
-    }
-    assert!(fixture.template().to_string().contains("orders-token"));
+async fn the_first_manifest_brings_the_default_token_back() {
+    for (was_opened, is_replaced) in [(false, false), (false, true), (true, false), (true, true)] {
+        let fixture = Fixture::with_default_token().await;
+        if was_opened {
+            fixture.change("auth", json!({"mode": "None"}));
+            fixture.reconcile().await.unwrap();
+            assert!(!fixture.template().to_string().contains("orders-token"));
+        }
 
-    fixture.change("auth", Value::Null);
+        fixture.change("auth", Value::Null);
+        if is_replaced {
+            fixture.server.edit(STORE, |store| store["metadata"]["annotations"] = json!({}));
+        }
+        fixture.reconcile().await.unwrap();
+        assert_eq!(fixture.auth(), generated_token(), "opened: {was_opened}, replaced: {is_replaced}");
+    }
+}
+
+#[tokio::test]
+async fn a_store_on_existing_volumes_gets_a_token() {
+    let fixture = Fixture::as_written("{}");
+    fixture.server.put(CLAIM, json!({"metadata": {"name": "data-orders-0"}}));
     fixture.reconcile().await.unwrap();
     assert_eq!(fixture.auth(), generated_token());
 }
 
 #[tokio::test]
-async fn former_volumes_get_a_token_only_if_its_secret_is_left() {
-    let open = Fixture::with_former_volume();
-    open.reconcile().await.unwrap();
-    assert!(open.auth().is_null() && open.warns_of_open_access());
-
-    let protected = Fixture::with_former_volume();
-    protected.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}}));
-    protected.reconcile().await.unwrap();
-    assert_eq!(protected.auth(), generated_token());
+async fn an_open_store_stays_open_in_hibernation_and_beside_a_foreign_secret() {
+    let fixture = Fixture::ready("{}").await;
+    fixture.server.put(TOKEN_SECRET, json!({"metadata": {"name": "orders-token"}}));
+    fixture.change("auth", Value::Null);
+    for state in ["Hibernated", "Hibernated", "Running"] {
+        fixture.change("desiredState", state.into());
+        fixture.reconcile().await.unwrap();
+        assert!(fixture.auth().is_null() && fixture.warns_of_open_access());
+    }
 }
 
 #[tokio::test]

@@ -1,21 +1,21 @@
-//! Gives a new store a generated token, by writing it into the spec. Shards, backups, `kvs-client --store` and an
+//! Gives a store without `auth.mode` a generated token, by writing it into the spec. Shards, backups, `kvs-client --store` and an
 //! operator of the previous release all read the spec, so they need no default of their own.
 //!
-//! Invariant: a spec without `auth.mode` never changes who can use a store that exists.
+//! Invariant: such a store is open only if it was open before, and it never gets a token that its pods have given up.
 
-use k8s_openapi::api::core::v1::{PodSpec, Secret};
+use k8s_openapi::api::core::v1::{Secret, SecretVolumeSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::ResourceExt;
 use kvs_resources::reasons;
 use serde_json::json;
 
 use super::observed::Observed;
-use super::restore_mark::{own, stays};
+use super::restore_mark::own;
 use super::validate::{AccessOrigin, ValidStore, ValidationError};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
-use crate::pod_layout::{AUTH_VOLUME, CA_KEY, TLS_VOLUME};
+use crate::pod_layout::{AUTH_VOLUME, CA_KEY, GENERATED_TOKEN_KEY, TLS_VOLUME};
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reporter::{Event, record};
 
@@ -29,17 +29,12 @@ pub(super) enum Decision {
     Refuse(ValidationError),
 }
 
-/// What a store without `auth.mode` was before.
-enum Past {
-    Nothing,
-    /// It admits every client.
+/// What the pods of a store require of clients.
+enum Pods {
     Open,
-    /// Its pods require the token that it got by default. A revert to its first manifest has removed `auth`.
-    DefaultToken,
-    /// Its pods require another token, or a certificate.
-    Protected,
-    /// Only the volumes of a former store are left.
-    Volumes,
+    GeneratedToken,
+    /// Another token, or a certificate.
+    OtherProof,
 }
 
 /// Settles who can use a store whose spec does not say it.
@@ -57,22 +52,30 @@ pub(super) async fn decide(
     }
 
     let is_standby = store.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.standby.is_some());
-    match past(store, observed) {
-        Past::Protected => Ok(refusal(
-            "is missing, although the store authenticates its clients; write its former auth again, such as auth: {mode: \
-             Token, generateToken: true}",
-        )),
-        Past::Nothing if is_standby => Ok(refusal(
+    let pods = pods(store, observed);
+    let stays_open = match pods {
+        Some(Pods::OtherProof) => {
+            return Ok(refusal(
+                "is missing, although the store authenticates its clients; write its former auth again",
+            ));
+        }
+        Some(Pods::GeneratedToken) => false,
+        Some(Pods::Open) => is_left_open(store) || !has_had_token(cluster, store, valid).await?,
+        // A store may lose its StatefulSet and all its volumes, and keep its clients.
+        None => is_left_open(store),
+    };
+
+    if stays_open {
+        valid.access = AccessOrigin::LeftOpen;
+        return Ok(Decision::Continue);
+    }
+    if is_standby && pods.is_none() {
+        return Ok(refusal(
             "is missing, and a standby needs the token of the running store; name it in auth: {mode: Token, tokenSecretRef: \
              {name: SECRET, key: token}}",
-        )),
-        Past::Nothing | Past::DefaultToken => write_token(cluster, store, valid).await,
-        Past::Volumes if has_token_secret(cluster, valid).await? => write_token(cluster, store, valid).await,
-        Past::Volumes | Past::Open => {
-            valid.access = AccessOrigin::LeftOpen;
-            Ok(Decision::Continue)
-        }
+        ));
     }
+    write_token(cluster, store, valid).await
 }
 
 fn refusal(problem: &str) -> Decision {
@@ -80,37 +83,41 @@ fn refusal(problem: &str) -> Decision {
     Decision::Refuse(ValidationError { field: "spec.auth.mode".to_owned(), problem })
 }
 
-fn past(store: &KvsStore, observed: &Observed) -> Past {
-    let set = observed.stateful_set.as_ref();
-    let template = own(store, set).and(observed.template());
-    if let Some(pod) = template.or_else(|| observed.orphans().next()?.spec.as_ref()) {
-        return past_of_pod(store, pod);
-    }
-
-    // A store may lose its StatefulSet and all its volumes, and keep its clients.
-    let mut warnings = store.status.iter().flat_map(|status| status.warnings.iter().flatten());
-    if warnings.any(|warning| warning.reason == reasons::NO_AUTHENTICATION) {
-        return Past::Open;
-    }
-    if observed.claims.iter().any(|claim| stays(claim, store, set)) { Past::Volumes } else { Past::Nothing }
-}
-
-/// Tells from the volumes of a pod whether it has a token, or the CA of client certificates.
-fn past_of_pod(store: &KvsStore, pod: &PodSpec) -> Past {
+/// Tells from their volumes what the pods require; `None` if the store has neither a StatefulSet nor pods.
+fn pods(store: &KvsStore, observed: &Observed) -> Option<Pods> {
+    let template = own(store, observed.stateful_set.as_ref()).and(observed.template());
+    let pod = template.or_else(|| observed.orphans().next()?.spec.as_ref())?;
     let secret = |name| pod.volumes.iter().flatten().find(|volume| volume.name == name)?.secret.as_ref();
-    if secret(TLS_VOLUME).into_iter().flat_map(|tls| tls.items.iter().flatten()).any(|item| item.key == CA_KEY) {
-        return Past::Protected;
+    if secret(TLS_VOLUME).is_some_and(|tls| has_key(tls, CA_KEY)) {
+        return Some(Pods::OtherProof);
     }
 
-    let Some(token) = secret(AUTH_VOLUME) else { return Past::Open };
-    let is_generated = token.secret_name == Some(names::token_secret(&store.name_any()));
-    let was_default = store.annotations().contains_key(names::DEFAULT_TOKEN);
-    if is_generated && was_default { Past::DefaultToken } else { Past::Protected }
+    let Some(token) = secret(AUTH_VOLUME) else { return Some(Pods::Open) };
+    let has_generated_name = token.secret_name == Some(names::token_secret(&store.name_any()));
+    Some(if has_generated_name && has_key(token, GENERATED_TOKEN_KEY) {
+        Pods::GeneratedToken
+    } else {
+        Pods::OtherProof
+    })
 }
 
-async fn has_token_secret(cluster: &Cluster, store: &ValidStore) -> Result<bool, Error> {
-    let secret = cluster.objects::<Secret>(&store.namespace).get(&names::token_secret(&store.name)).await?;
-    Ok(secret.is_some())
+fn has_key(volume: &SecretVolumeSource, key: &str) -> bool {
+    volume.items.iter().flatten().any(|item| item.key == key)
+}
+
+/// Whether an earlier reconcile has left the store open.
+fn is_left_open(store: &KvsStore) -> bool {
+    let mut warnings = store.status.iter().flat_map(|status| status.warnings.iter().flatten());
+    warnings.any(|warning| warning.reason == reasons::NO_AUTHENTICATION)
+}
+
+/// A replace of the KvsStore removes the annotation, but not the Secret. An application may have a Secret of that name.
+async fn has_had_token(cluster: &Cluster, store: &KvsStore, valid: &ValidStore) -> Result<bool, Error> {
+    if store.annotations().contains_key(names::DEFAULT_TOKEN) {
+        return Ok(true);
+    }
+    let secret = cluster.objects::<Secret>(&valid.namespace).get(&names::token_secret(&valid.name)).await?;
+    Ok(secret.is_some_and(|secret| secret.labels().get(names::MANAGED_BY).is_some_and(|by| by == names::OPERATOR)))
 }
 
 /// A paused store gets its token when it is managed again, and has no pods until then.
