@@ -13,6 +13,7 @@
 
 mod credentials;
 mod grant;
+mod mentions;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
@@ -30,6 +31,7 @@ use kvs_protocol::digest::{Digest, digest};
 
 pub(crate) use credentials::Credentials;
 use grant::{Checks, Grant};
+pub(crate) use mentions::Mentions;
 
 /// The error message for a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "invalid token; the connection is closed";
@@ -78,6 +80,13 @@ impl Access {
     pub(crate) fn replace(&self, credentials: Credentials) {
         *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = credentials;
         self.generation.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Revokes the tokens and certificates that an invalid file no longer mentions. Returns their number.
+    pub(crate) fn revoke_all_but(&self, mentions: &Mentions) -> usize {
+        let revoked = self.credentials.write().unwrap_or_else(PoisonError::into_inner).retain(mentions);
+        self.generation.fetch_add(1, Ordering::SeqCst);
+        revoked
     }
 
     /// Tells which version of the token file is in use.

@@ -286,7 +286,7 @@ fn only_the_pod_of_a_kvs_store_permits_unauthenticated_access_by_default() {
 }
 
 #[test]
-fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
+fn tokens_are_reloaded_and_an_invalid_file_revokes_only_those_that_it_lacks() {
     let here = tempdir().unwrap();
     let file = here.path().join("tokens");
     std::fs::write(&file, tokens(false)).unwrap();
@@ -296,10 +296,14 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     let get = r#"{"get":{"key":"k"}}"#;
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#);
 
-    std::fs::write(&file, "tokens: [canary-in-a-wrong-file").unwrap();
+    let mut writer = Talk::plain(server.addr);
+    authenticate(&mut writer, Protocol::Json, WRITER);
+
+    std::fs::write(&file, tokens(false).replace("role: read", "role: canary").replace("- {name: writer", "#")).unwrap();
     until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
-    assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#, "the old tokens stay valid");
-    until("the error is logged", || server.log().contains("line 1").then_some(()));
+    assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#, "a token in the file stays valid");
+    assert!(writer.ask(get).unwrap().contains("unauthenticated"), "a token in a comment is revoked");
+    until("the error is logged", || server.log().contains("line 2").then_some(()));
     assert!(!server.log().contains("canary"), "{}", server.log());
 
     // Change the file without sending a signal, as Kubernetes does when it updates a Secret.
@@ -307,6 +311,9 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     until("the old token is revoked", || reader.ask(get).unwrap().contains("unauthenticated").then_some(()));
     assert_eq!(authenticate(&mut reader, Protocol::Json, "another-token-of-some-length"), r#"{"ok":null}"#);
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#);
+
+    std::fs::write(&file, "").unwrap();
+    until("an empty file has revoked the token", || reader.ask(get).unwrap().contains("unauthenticated").then_some(()));
 }
 
 #[test]

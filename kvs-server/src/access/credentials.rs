@@ -12,6 +12,7 @@ use kvs_protocol::token_file::{self, Permissions, TokenFile};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
 
 use super::grant::{Checks, Grant};
+use super::mentions::Mentions;
 use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::settings::files::{file_error, read_file, text_of};
@@ -120,6 +121,12 @@ impl Credentials {
             |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known) && path_of(name) == path_of(known));
         let entries = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, entry)| entry);
         self.any_certificate.as_ref().or_else(|| entries.max_by_key(|entry| entry.rank()))
+    }
+
+    /// Removes the entries that are not mentioned, and returns their number.
+    pub(super) fn retain(&mut self, mentions: &Mentions) -> usize {
+        let tokens = self.tokens.extract_if(.., |(digest, _)| !mentions.has_token(digest)).count();
+        tokens + self.certificates.extract_if(.., |(name, _)| !mentions.has_word(name)).count()
     }
 
     /// Returns `(number of tokens, number of certificate names)`.

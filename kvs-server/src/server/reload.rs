@@ -1,7 +1,8 @@
 //! Applies changes of settings, certificates and tokens while the server runs, on SIGHUP or when their files change.
 //!
 //! Invariants:
-//! * a failed reload changes nothing and is logged once. A certificate that is not valid yet is reloaded when it is;
+//! * a failed reload is logged once, and changes nothing, except that it revokes the tokens that have left their file;
+//! * a certificate that is not valid yet is reloaded when it is;
 //! * settings, certificates and tokens reload independently. The metrics show a failure until the `Part` that failed is
 //!   reloaded successfully;
 //! * if a changed setting needs a restart, the change is logged and not applied;
@@ -15,7 +16,7 @@ use kvs_protocol::config::ShardsConfig;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-use crate::access::{Access, Credentials};
+use crate::access::{Access, Credentials, Mentions};
 use crate::error::ServerError;
 use crate::limits::{FILE_CHECK, Limits};
 use crate::listener::ClientChecks;
@@ -24,7 +25,7 @@ use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::settings::arguments::Arguments;
 use crate::settings::fields::{FIELDS, flat};
-use crate::settings::files::{Refusal, WatchedFiles};
+use crate::settings::files::{Refusal, WatchedFiles, read_file};
 use crate::settings::limits::default_in_flight_bytes;
 use crate::shards;
 use crate::shared::Shared;
@@ -168,13 +169,24 @@ impl Reloader {
 }
 
 fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String, ServerError> {
-    let credentials = Credentials::load(path)?;
-    let (tokens, certificates) = credentials.counts();
-    access.replace(credentials);
+    let outcome = match Credentials::load(path) {
+        Ok(credentials) => {
+            let (tokens, certificates) = credentials.counts();
+            access.replace(credentials);
+            Ok(format!("{tokens} tokens and {certificates} certificate names"))
+        }
+        Err(error) => {
+            if let revoked @ 1.. = access.revoke_all_but(&Mentions::of(&read_file("auth-tokens", path)?)) {
+                tracing::warn!("revoked {revoked} tokens and certificate names that the invalid token file lacks");
+            }
+            Err(error)
+        }
+    };
+
     shared.connections.wake_all();
     // Each try of a blocked command is authorized again.
     shared.handler.waiting().waiters.wake_all();
-    Ok(format!("{tokens} tokens and {certificates} certificate names"))
+    outcome
 }
 
 /// Applies the changed settings that need no restart, and logs a warning for each other change. Returns a description
