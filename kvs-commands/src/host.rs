@@ -44,9 +44,9 @@ pub trait Host {
     fn authenticate(&self, token: &Token) -> Result<(), WireError>;
     /// Takes the role of its token from the connection.
     fn log_out(&self);
-    /// Whether the connection may write each key of all databases.
-    fn has_all_rights(&self) -> bool {
-        true
+    /// Whether the connection has the role `read`.
+    fn only_reads(&self) -> bool {
+        false
     }
     /// Makes the connection's next transaction fail if this stored key changes.
     fn watch(&self, key: &[u8]) -> Result<(), WireError>;

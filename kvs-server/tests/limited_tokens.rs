@@ -178,6 +178,20 @@ fn notifications_of_other_databases_are_not_delivered() {
 }
 
 #[test]
+fn a_read_token_changes_no_keyspace_notifications() {
+    let (server, _here) = start();
+    let (mut admin, mut reader) = (connect(&server, ADMIN, 0), connect(&server, SCALER, 0));
+    let setting = |classes| Reply::Array(vec![bulk("notify-keyspace-events"), bulk(classes)]);
+    assert_refused(&mut reader, "CONFIG SET notify-keyspace-events E$");
+    assert_eq!(reader.run("CONFIG SET notify-keyspace-events Ex"), ok(), "its listeners get these by default");
+    assert_eq!(admin.run("CONFIG GET notify-keyspace-events"), setting(""));
+
+    assert_eq!(admin.run("CONFIG SET notify-keyspace-events glE"), ok());
+    assert_eq!(reader.run("CONFIG SET notify-keyspace-events El"), ok());
+    assert_eq!(admin.run("CONFIG GET notify-keyspace-events"), setting("glE"));
+}
+
+#[test]
 fn a_limited_token_can_not_close_other_connections() {
     let (server, _here) = start();
     let mut admin = connect(&server, ADMIN, 0);

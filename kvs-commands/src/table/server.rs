@@ -2,7 +2,9 @@
 
 use std::time::UNIX_EPOCH;
 
+use kvs_protocol::refusal::Refusal;
 use kvs_protocol::resp::Pattern;
+use kvs_protocol::{ErrorCode, WireError};
 
 use crate::args::Args;
 use crate::channels::notifications::Classes;
@@ -120,16 +122,19 @@ pub(super) fn sets_other_setting(row: &Row, words: &[&[u8]]) -> bool {
 }
 
 /// `CONFIG SET notify-keyspace-events classes`. The setting concerns all clients, so one with limited rights can only add
-/// classes.
+/// classes. One with the role `read` can only ask for classes that are on, as libraries do at their start.
 fn set_notifications(host: &dyn Host, mut args: Args) -> Result<Value> {
     let classes = Classes::parse(args.nth(1).unwrap_or_default());
     let classes = classes.ok_or_else(|| Failure::invalid("Invalid event class character. Use 'Ag$lshzxeKEtdn'."))?;
     let channels = host.channels();
-    channels.choose_notifications(if host.has_all_rights() {
-        classes
-    } else {
-        classes.and(channels.notifications.classes())
-    });
+    let current = channels.notifications.classes();
+    if !host.only_reads() {
+        let has_all_keys = host.rights().scope.covers(Scope::STORE);
+        channels.choose_notifications(if has_all_keys { classes } else { classes.and(current) });
+    } else if classes.and(current) != current {
+        let detail = "`read` does not permit further keyspace notifications; use a token with the role `write`";
+        return Err(WireError::refused(ErrorCode::Forbidden, Refusal::Role, detail).into());
+    }
     Ok(OK)
 }
 

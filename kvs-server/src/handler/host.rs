@@ -3,9 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use kvs_commands::{
-    Channels, Client, Host, KeyPage, Rights, Scope, Scripts, Section, SlowEntry, WatchedKey, wire_error,
-};
+use kvs_commands::{Channels, Client, Host, KeyPage, Rights, Scripts, Section, SlowEntry, WatchedKey, wire_error};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::stamps::NO_STAMP;
 use kvs_engine::{Backend, Completion, Listing};
@@ -68,8 +66,8 @@ impl Host for ConnectionHost<'_> {
         self.pass_login_to_client();
     }
 
-    fn has_all_rights(&self) -> bool {
-        self.rights.scope.covers(Scope::STORE) && !self.session.only_reads()
+    fn only_reads(&self) -> bool {
+        self.session.only_reads()
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
