@@ -26,8 +26,8 @@ use crate::transfer::import::{Imported, OldKeys, Survey};
 
 /// The first restored write follows the time that undoes it by at least this pause.
 const UNDO_MARGIN: Duration = Duration::from_millis(2);
-/// Removing this key, which does not exist, shows whether the client may write.
-const PROBE_KEY: &[u8] = b"kvs-client-probe.kvs-client-partial";
+/// No key has this end. Removing such a key among the restored ones shows whether the client may write them.
+const PROBE_SUFFIX: &[u8] = b".probe.kvs-client-partial";
 
 /// A restore of some keys into a running store.
 pub(crate) struct KeyRestore<'a> {
@@ -52,12 +52,20 @@ pub(crate) struct Undone {
     pub(super) versions: Option<Versions>,
 }
 
-impl KeyRestore<'_> {
+impl<'a> KeyRestore<'a> {
+    /// What `--as` puts before the restored keys.
+    fn prefix(&self) -> &'a [u8] {
+        self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes()
+    }
+
     /// Prints the first lines of the plan. Fails if the store refuses this client, before the slow part begins.
     pub(crate) async fn begin(&mut self, source: &str, scratch: &str, flushes: Vec<String>) -> Result<(), Error> {
         let Selection { database, patterns } = self.selection;
-        databases::has_keys(&mut self.session, *database, &[patterns[0].start.clone()]).await?;
-        for_each_key(&mut StoreEndpoint::new(&self.session), (*database).into(), b"DEL", &[PROBE_KEY.into()]).await?;
+        let probes =
+            Vec::from_iter(patterns.iter().map(|pattern| [self.prefix(), &pattern.start, PROBE_SUFFIX].concat()));
+        databases::has_keys(&mut self.session, *database, &probes).await?;
+        for_each_key(&mut StoreEndpoint::new(&self.session), (*database).into(), b"DEL", &probes).await?;
+
         let (keys, store) = (Vec::from_iter(patterns.iter().map(describe)).join(" and "), self.session.target_name());
         let mut lines = vec![format!("plan: restore {keys} in database {database} of {store} from {source}")];
         lines.extend(flushes);
@@ -98,7 +106,7 @@ impl KeyRestore<'_> {
     /// Prints the rest of the plan and, if the user agrees, carries it out.
     pub(crate) async fn finish(mut self, old: &OldKeys, undone: Undone) -> Result<(), Error> {
         let Undone { lines, writes, mut left_alone, versions } = undone;
-        let prefix = self.flags.new_prefix.as_deref().unwrap_or_default().as_encoded_bytes();
+        let prefix = self.prefix();
         let survey = old.survey(&mut self.session, self.selection, prefix).await?;
         if survey.existing == survey.keys && !self.flags.replace && left_alone.len() == 0 {
             return Err(Error::Condition(format!("nothing was restored: {}", self.about_kept(survey.existing))));
