@@ -165,8 +165,10 @@ fn no_empty_store_is_created_after_all_members_lose_their_data() {
 #[test]
 fn founding_restarts_after_a_crash_between_the_vote_and_the_first_entry() {
     let mut members = Members::new(3);
+    // A member creates its log before its first vote.
+    members.open(0);
+    members.stop(0);
     let raft = members.data(0).join("raft");
-    fs::create_dir_all(&raft).unwrap();
     fs::write(raft.join("member.json"), r#"{"node":7,"vote":{"term":1,"node":7,"won":true}}"#).unwrap();
     (0..3).for_each(|number| members.open(number));
     retry(|| members.store(1).set("key", "value"));
