@@ -168,20 +168,20 @@ fn long_lines_share_a_memory_limit_and_small_requests_still_pass() {
     let before = server.resident_bytes();
     // Each client sends the beginning of a valid line of 1.5 MB. Buffering all these lines would take 60 MB.
     let clients: Vec<Wire> = (0..CLIENTS).map(|_| Wire::connect(server.addr)).collect();
+    let send = |client: &Wire| {
+        (&client.stream).write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"").unwrap();
+        // Ignore the error: the server closes a connection if it has no memory for the request.
+        let _ = (&client.stream).write_all(&vec![b'x'; LINE_BYTES]);
+    };
+    // If all began at once, each could get a part of its memory, and wait in vain for the rest.
+    send(&clients[0]);
+    until("the first line is buffered", || {
+        (server.metric("kvs_in_flight_bytes") > 0.9 * LINE_BYTES as f64).then_some(())
+    });
+
     let mut highest = before;
     thread::scope(|scope| {
-        let senders: Vec<_> = clients
-            .iter()
-            .map(|client| {
-                let mut sending = client.stream.try_clone().unwrap();
-                scope.spawn(move || {
-                    sending.write_all(b"{\"set\":{\"key\":\"k\",\"value\":\"").unwrap();
-                    let line = vec![b'x'; LINE_BYTES];
-                    // Ignore the error: the server closes a connection if it has no memory for the request.
-                    let _ = sending.write_all(&line);
-                })
-            })
-            .collect();
+        let senders: Vec<_> = clients[1..].iter().map(|client| scope.spawn(move || send(client))).collect();
         while !senders.iter().all(thread::ScopedJoinHandle::is_finished) {
             highest = highest.max(server.resident_bytes());
             assert_responsive(&server);
