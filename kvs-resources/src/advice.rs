@@ -5,13 +5,14 @@
 /// The section of the manual that frees the name of a PVC, and keeps its volume.
 pub const SET_ASIDE: &str = "docs/operator.md#set-a-volume-aside";
 
-/// The words with which a server advises to empty a data directory.
+/// The words with which a server of 0.10.0 advises to empty a data directory.
 const EMPTYING: [&str; 4] = ["empty its ", "empty this ", "empty the data ", "empty those "];
 
-/// Replaces a server's advice to empty a data directory, which on Kubernetes would mean to delete a PVC. A server
-/// separates its facts and each piece of advice with `; `.
+/// Replaces a server's advice to empty a data directory or to move it away, which on Kubernetes would mean to delete a
+/// PVC. A server separates its facts and each piece of advice with `; `.
 pub fn without_emptying(message: &str) -> String {
-    let is_emptying = |clause: &&str| EMPTYING.iter().any(|words| clause.contains(words));
+    let is_moving = |clause: &str| clause.contains("move ") && clause.ends_with(" away");
+    let is_emptying = |clause: &&str| is_moving(clause) || EMPTYING.iter().any(|words| clause.contains(words));
     let (dropped, kept): (Vec<&str>, Vec<&str>) = message.split("; ").partition(is_emptying);
     if dropped.is_empty() {
         return message.to_owned();
@@ -28,6 +29,7 @@ mod tests {
         for (facts, advice) in [
             ("a and b have data", "empty the data directory of all members but one"),
             ("b has the data of another group", "empty its data directory"),
+            ("b has the data of the member c", "move its data directory away"),
             (
                 "b belongs to another group",
                 "to join it, empty this member's data directory; to keep this member's data instead, as after a restore, \

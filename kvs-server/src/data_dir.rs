@@ -138,8 +138,9 @@ impl DataDir {
             return Ok(());
         }
         let cause = format!(
-            "{} is empty; if it has a backup, run kubectl kvs restore --in-place; or start empty: delete the KvsStore, and \
-             apply it again",
+            "{} is empty; if its volume was retained, bind it again: see docs/operator.md#start-a-store-on-retained-volumes; \
+             if it has a backup, run kubectl kvs restore STORE --in-place; or start empty: delete the KvsStore, and apply \
+             it again",
             self.path.display()
         );
         Err(ServerError::io("the store has lost its data", std::io::Error::other(cause)))

@@ -14,7 +14,8 @@ pub(super) fn for_store(message: &TerminationMessage) -> String {
     let text = &message.text;
     if let Some((facts, _)) = text.split_once(RECOVER) {
         return format!(
-            "{facts}set spec.storage.movedFromNamespace if the volumes come from another namespace, or restore a backup"
+            "{facts}bind each volume to the PVC of its own member if they were mixed up, set \
+             spec.storage.movedFromNamespace if they come from another namespace, or restore a backup"
         );
     }
     let text = without_emptying(text);

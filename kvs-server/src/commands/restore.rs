@@ -183,8 +183,8 @@ impl Restore {
             located.path
         } else {
             located.refuse_member(
-                "nothing was restored; stop all members, restore into one of them with --replace, empty the data \
-                 directories of the others, and start all members",
+                "nothing was restored; stop all members, restore into one of them with --replace, move the data \
+                 directories of the others away, and start all members",
             )?;
             require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?
         };
