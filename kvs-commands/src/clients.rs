@@ -26,7 +26,7 @@ use crate::value::Result;
 /// The field of `CLIENT LIST` that Redis does not have.
 pub(crate) const TOKEN_NAME: &str = "token-name";
 /// The fields of `CLIENT LIST` for the [`Totals`], with the names of Valkey.
-pub(crate) const TOTALS: [&str; 3] = ["tot-net-in", "tot-net-out", "tot-cmds"];
+const TOTALS: [&str; 3] = ["tot-net-in", "tot-net-out", "tot-cmds"];
 
 /// The traffic of a connection since it began.
 #[derive(Debug, Clone, Copy)]

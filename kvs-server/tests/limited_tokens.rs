@@ -267,7 +267,7 @@ fn flushes_slow_requests_and_connections_name_their_token_but_not_its_secret() {
 
     let list = text(admin.run("CLIENT LIST"));
     assert!(list.contains(" token-name=admin\n") && list.contains(" token-name=the_scaler\n"), "{list}");
-    assert!(!text(admin.run("CLIENT INFO")).contains("token-name"));
+    assert!(text(admin.run("CLIENT INFO")).ends_with(" token-name=admin\n"));
     assert_eq!([admin.run("CLIENT KILL TOKEN-NAME the_scaler"), admin.run("FLUSHALL")], [Reply::Number(1), ok()]);
     wire.ask(r#"{"clear":{},"db":1}"#);
     let log = server.stop();

@@ -4,7 +4,6 @@ use super::other_clients::{kill, list, unblock};
 use super::tracking;
 use crate::args::{Args, lower, quoted};
 use crate::client_query::describe;
-use crate::clients::{TOKEN_NAME, TOTALS};
 use crate::host::Host;
 use crate::limits::MAX_NAME_BYTES;
 use crate::row::{
@@ -87,9 +86,7 @@ fn set_info(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `CLIENT INFO`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {
-    // Some client libraries refuse a reply with an unknown field.
-    let fields = host.client().fields().into_iter().filter(|(name, _)| *name != TOKEN_NAME && !TOTALS.contains(name));
-    Ok(Value::report(describe(fields.collect(), Some(args.command))))
+    Ok(Value::report(describe(host.client().fields(), Some(args.command))))
 }
 
 /// `CLIENT NO-EVICT ON | OFF` and `CLIENT NO-TOUCH ON | OFF`.
