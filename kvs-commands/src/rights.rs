@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * an error names only permitted keys and channels, so it reveals nothing about the others;
-//! * the held and the abandoned jobs of a queue have the rights of that queue, and their index has none.
+//! * the rights of a queue include the keys of its held and abandoned jobs. No rule permits their index.
 
 use std::sync::Arc;
 
@@ -124,11 +124,9 @@ impl Rights {
     }
 }
 
-fn has_key(permitted: &Names, mut name: &[u8]) -> bool {
-    while let Some(queue) = queue_of_held(name).or_else(|| queue_of_abandoned(name)) {
-        name = queue;
-    }
-    name != HOLD_INDEX && permitted.has(name)
+fn has_key(permitted: &Names, name: &[u8]) -> bool {
+    let mut names = std::iter::successors(Some(name), |name| queue_of_held(name).or_else(|| queue_of_abandoned(name)));
+    names.any(|name| name != HOLD_INDEX && permitted.has(name))
 }
 
 /// The key in a name such as `__keyspace@0__:cart:17`.

@@ -96,8 +96,8 @@ fn the_leader_gets_the_rules_only_for_a_command_that_finds_its_keys_later() {
 
 #[test]
 fn held_and_abandoned_jobs_have_the_rights_of_their_queue() {
-    let rights = rights(r#"{"keys": ["mail", "{*", "kvs:*"]}"#);
-    for key in ["mail", "{mail}:held", "{mail}:abandoned", "{tag}:cart", "kvs:other"] {
+    let rights = rights(r#"{"keys": ["mail", "{cart}:*", "kvs:*"]}"#);
+    for key in ["mail", "{mail}:held", "{mail}:abandoned", "{cart}:abandoned", "kvs:other"] {
         assert!(rights.permit_key(key.as_bytes()), "{key}");
     }
     for key in ["mails", "{video}:held", "{video}:abandoned", "kvs:redeliver"] {
