@@ -38,6 +38,14 @@ def run_celery(port):
         eventually("the worker answers a broadcast", app.control.ping)
 
 
+def run_rq(port):
+    """RQ reads its prefix when it is imported, so it runs in processes of its own."""
+    url, rq = f"redis://default:{TOKENS['SHOP']}@{HOST}:{port}/0", f"{sys.executable} -m rq.cli"
+    commands = f"{rq} enqueue --url {url} math.factorial :5 && {rq} worker --url {url} --burst"
+    output = subprocess.check_output(block("sh") + commands, shell=True, stderr=subprocess.STDOUT, timeout=PATIENCE_S)
+    assert b"Job OK" in output, output
+
+
 def run_bullmq(programs, port):
     example = programs.write("options.js", f"module.exports = (connection) => {{ {block('js')} return options; }};")
     command = ["env", f"NODE_PATH={NODE_MODULES}", "node", CLIENTS / "node/sharing.js", example, str(port)]
@@ -54,6 +62,7 @@ def main(programs):
     store = Store(programs, SERVER, re.sub(r"(\w+)_TOKEN", lambda name: TOKENS[name[1]], block("yaml")))
     follower = min(store.peers.keys() - {store.leader})
     run_celery(follower)
+    run_rq(follower)
     run_bullmq(programs, follower)
     redis_py_reads_a_monitor(follower, store.leader)
 
