@@ -68,10 +68,13 @@ dpkg --install dist/*.deb
 # Settings and a token, as the page describes them.
 mkdir -p /etc/kvs /etc/systemd/system/kvs-server.service.d
 (umask 077; od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >/etc/kvs/tokens)
+$(block "$pages/docs/linux.md" sh "### Let the server read the token")
 echo KVS_ADDR=0.0.0.0:4100 >/etc/default/kvs-server
 echo '$(block "$pages/docs/linux.md" ini)' >/etc/systemd/system/kvs-server.service.d/override.conf
 systemctl daemon-reload
 systemctl restart kvs-server
+eventually kvs-client --addr 127.0.0.1:4100 --token-file /etc/kvs/tokens exists kept
+echo another-token-of-some-length >/etc/kvs/tokens
 eventually kvs-client --addr 127.0.0.1:4100 --token-file /etc/kvs/tokens exists kept
 
 dpkg --purge aryavarth-kvs
