@@ -49,6 +49,8 @@ pub struct Group {
     /// first secret, and accepts any of the secrets from other members. Without a secret, every client that can reach
     /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
+    /// Whether the member's clients must authenticate. If so, it adds no member without `secrets`.
+    pub checks_clients: bool,
     /// If the group is known to have had data: what a user must do to start empty. If any member has a step and all
     /// are empty, the first member in `members` reports an error instead of creating an empty store.
     pub reset_steps: Vec<String>,
@@ -76,7 +78,7 @@ impl Member {
         domain: Option<String>,
         shard: ShardSettings,
     ) -> Result<Self> {
-        let Group { members, own: address, secrets, reset_steps } = group;
+        let Group { members, own: address, secrets, checks_clients, reset_steps } = group;
         let raft = directory.join(DIRECTORY);
         let security = Security::new(&secrets, &shard.secrets).map_err(failed("securing", &raft))?;
         let ownership = Arc::new(Ownership::new(shard.number, shard.wanted));
@@ -84,6 +86,7 @@ impl Member {
         let own = Arc::new(LocalMember {
             address,
             security,
+            checks_clients,
             members,
             reset_steps,
             domain,

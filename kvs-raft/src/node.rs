@@ -221,6 +221,7 @@ impl Node {
             rounds_ms: u64::try_from(self.rounds_time().as_millis()).ok(),
             receipts_term: None,
             volume_bytes: store.options.cache.as_ref().and_then(|_| self.local().volume_bytes()),
+            checks_clients: Some(self.own.checks_clients),
             client_address: self.own.client_address.get().cloned(),
             subscriptions: Some(store.feed.subscriptions()).filter(|it| !it.is_empty()),
             time: Some(Time { machine: clock.machine_time(), store: clock.now(), lead_ms: clock.lead_ms() }),

@@ -173,7 +173,8 @@ fn open_member(
     let setting = is_founded.then(|| "recreate the KvsStore, or remove the setting replication.founded".to_owned());
     let record = crate::data_dir::known::reset_step_of_member(data_dir, members.first() == Some(&own))?;
     let reset_steps = record.map(|step| format!("{step} on {own}")).into_iter().chain(setting).collect();
-    let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, reset_steps };
+    let (secrets, checks_clients) = (settings.secrets()?, server.needs_authentication());
+    let group = kvs_raft::Group { members, own, secrets, checks_clients, reset_steps };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
     let unexpiring = options.cache.as_ref().map(|cache| cache.unexpiring.clone()).unwrap_or_default();
     let read_batch: kvs_raft::ReadProgram =

@@ -159,9 +159,48 @@ fn the_status_notices_a_lost_majority_at_once_also_with_a_token_for_one_database
     std::fs::write(&tokens, "tokens: [{name: shop, role: write, token: token-of-the-web-shop, databases: [1]}]")
         .unwrap();
     std::fs::write(scene.path("token"), "token-of-the-web-shop").unwrap();
-    let [first, others @ ..] = [0, 1, 2].map(|number| scene.member_of(&group, number, &["--auth-tokens", &tokens]));
+    let secret = scene.path("secret").display().to_string();
+    std::fs::write(&secret, "s".repeat(32)).unwrap();
+    let flags = ["--auth-tokens", &tokens, "--replication-secret-file", &secret];
+    let [first, others @ ..] = [0, 1, 2].map(|number| scene.member_of(&group, number, &flags));
     let status = || scene.run(&format!("kvs-client --addr {} --token-file token --timeout 3 status", first.addr));
     until_slowly("all members vote", || status().text().starts_with("ok").then_some(()));
     drop(others);
     assert_eq!(status().code, Some(6));
+}
+
+#[test]
+#[ignore = "needs much time; make test-all runs it"]
+fn a_group_with_tokens_admits_no_member_without_a_secret_and_names_an_open_one() {
+    let (scene, group) = (Scene::new(None), Group::of(3));
+    let [tokens, secret] = ["tokens", "secret"].map(|name| scene.path(name).display().to_string());
+    std::fs::write(&tokens, "token-of-the-web-shop").unwrap();
+    std::fs::write(&secret, "s".repeat(32)).unwrap();
+    let wait_for = |member: &Server, words: &str| {
+        let status = || scene.run(&format!("kvs-client --addr {} --token-file tokens --timeout 3 status", member.addr));
+        until_slowly(words, || status().text().contains(words).then_some(()));
+    };
+    let with_tokens = |flags: &[&str]| {
+        [0, 1].map(|number| scene.member_of(&group, number, &[&["--auth-tokens", &tokens], flags].concat()))
+    };
+
+    let members = [0, 1, 2].map(|number| scene.member_of(&group, number, &[]));
+    until_slowly("all members vote", || members[0].run(["status"]).text().starts_with("ok").then_some(()));
+    members[0].succeed("set card 4111");
+    drop(members);
+    std::fs::remove_dir_all(scene.path(group.peer(2))).unwrap();
+
+    let (members, open) = (with_tokens(&[]), scene.member_of(&group, 2, &[]));
+    let is_refused = |member: &Server| {
+        let status = scene.run(&format!("kvs-client --addr {} --token-file tokens --timeout 3 status", member.addr));
+        status.text().contains("needs a secret for its members")
+    };
+    until_slowly("the leader refuses the new member", || members.iter().any(is_refused).then_some(()));
+    assert_ne!(open.run(["--timeout", "1", "get", "card"]).code, Some(0));
+    drop((members, open));
+
+    let flags = ["--replication-secret-file", &secret];
+    let (members, open) = (with_tokens(&flags), scene.member_of(&group, 2, &flags));
+    wait_for(&members[0], &format!("clients need no token on {}", group.peer(2)));
+    until_slowly("it has joined", || (open.run(["get", "card"]).text() == "4111\n").then_some(()));
 }

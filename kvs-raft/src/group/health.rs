@@ -117,12 +117,25 @@ fn warnings(node: &Node, report: &Replication) -> Vec<String> {
     } else {
         warnings.extend(node.own.members.iter().filter_map(|address| warning_about(node, address)));
     }
+    warnings.extend(open_members(node));
     warnings.extend(damage::warnings(node));
     warnings.extend(node.local().lack_of_room.locked().clone());
     warnings.extend(node.local().data_aside.locked().as_deref().map(diverged::advice));
     warnings.extend(report.sealed_for.map(|to| format!("the store was handed over to {to}, and serves no key")));
     warnings.extend(report.archive.as_ref().and_then(|archive| archive.fault(node.own.clock.machine_time())));
     warnings
+}
+
+/// Names the members that admit every client, if another one does not.
+fn open_members(node: &Node) -> Option<String> {
+    let checks_clients = |address: &String| match node.network.contact(address) {
+        _ if *address == node.own.address => Some(node.own.checks_clients),
+        contact => contact?.hello.checks_clients,
+    };
+    let members = &node.own.members;
+    let open = Vec::from_iter(members.iter().filter(|it| checks_clients(it) == Some(false)).map(String::as_str));
+    let differ = !open.is_empty() && members.iter().any(|it| checks_clients(it) == Some(true));
+    differ.then(|| format!("clients need no token on {}, unlike on the other members", open.join(" and ")))
 }
 
 /// Why a member that responds does not store the writes of the group.

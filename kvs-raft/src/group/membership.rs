@@ -168,7 +168,11 @@ async fn take_next_step(node: &Node) -> Result<(), String> {
         node.awaits_majority() && 2 * addresses.iter().filter(|at| hellos.contains_key(*at)).count() > addresses.len();
     for address in &addresses {
         let member = match hellos.get(address) {
-            Some(hello) => Some(check_data(node, members, address, hello).map(|()| hello.node)?),
+            Some(hello) => {
+                check_admission(node, members, address, hello)?;
+                check_data(node, members, address, hello)?;
+                Some(hello.node)
+            }
             None => {
                 unresponsive = Some(address);
                 let learners = members.non_write_voter_ids().filter(|_| has_first_majority);
@@ -225,6 +229,17 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
     let voters = voter_addresses(members);
     let agreeing = voters.iter().filter(|address| hellos.contains_key(*address)).count();
     if agreeing > voters.len() / 2 { Ok(()) } else { Err("no majority of the voters responds".to_owned()) }
+}
+
+/// Without a secret, any program could join, and serve all data to clients without a token.
+fn check_admission(node: &Node, members: &Membership, address: &str, hello: &Hello) -> Result<(), String> {
+    if node.own.checks_clients && !node.own.security.has_secret() && members.get_node(&hello.node).is_none() {
+        return Err(format!(
+            "{address} can't join, because a group with tokens needs a secret for its members; stop all members, and \
+             start them with the same replication.secretFile"
+        ));
+    }
+    Ok(())
 }
 
 /// Returns an error if the member at `address` has data of its own that joining this group would overwrite.

@@ -62,6 +62,9 @@ pub(crate) struct Hello {
     /// The node ids of the damaged members after whose report this member has verified its whole store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scrubbed_for: Vec<u64>,
+    /// Whether the member's clients must authenticate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) checks_clients: Option<bool>,
     /// The address at which clients reach the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) client_address: Option<String>,

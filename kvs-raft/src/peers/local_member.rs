@@ -21,6 +21,8 @@ pub(crate) struct LocalMember {
     /// The address at which clients reach this member, once the server has named it.
     pub(crate) client_address: OnceLock<String>,
     pub(crate) security: Security,
+    /// Whether clients must authenticate.
+    pub(crate) checks_clients: bool,
     /// The addresses of all members that the group should have.
     pub(crate) members: Vec<String>,
     /// See [`Group::reset_steps`](crate::Group::reset_steps).

@@ -51,6 +51,10 @@ struct Shared {
 }
 
 impl Security {
+    pub(crate) const fn has_secret(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Without a secret, connections are not encrypted, and every client that reaches the address counts as a member.
     ///
     /// # Errors

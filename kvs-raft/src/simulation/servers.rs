@@ -113,8 +113,13 @@ impl Servers {
             return Ok(());
         }
         let process = Process::new(self.address(machine), self.data(machine).with_extension("synced"));
-        let group =
-            Group { members: self.list(), own: self.address(machine), secrets: Vec::new(), reset_steps: Vec::new() };
+        let group = Group {
+            members: self.list(),
+            own: self.address(machine),
+            secrets: Vec::new(),
+            checks_clients: false,
+            reset_steps: Vec::new(),
+        };
         let (time, timing) = (Arc::clone(&self.times[machine]), Timing { round_trip: self.round_trip.get() });
         let clock = Clock::new(move || time.load(Ordering::Relaxed));
         let options =

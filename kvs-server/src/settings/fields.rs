@@ -141,7 +141,7 @@ pub const FIELDS: &[Field] = &[
         "replication.secretFile",
         "FILE",
         "none",
-        "file with the members' shared secret of at least 32 characters; required unless all members use loopback addresses. Secrets on further lines are also accepted",
+        "file with the members' shared secret of at least 32 characters; required unless all members use loopback addresses and have no tokens. Secrets on further lines are also accepted",
     ),
     fixed(
         "replication.founded",

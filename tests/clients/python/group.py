@@ -74,6 +74,7 @@ class Store:
     def __init__(self, programs, server, tokens=TOKEN):
         ports = free_ports(6)
         self.programs, self.server, self.token_file = programs, server, programs.write("token", tokens)
+        self.secret_file = programs.write("members", "secret-of-the-members-" + TOKEN)
         self.peers = {port: f"{HOST}:{peer}" for port, peer in zip(ports, ports[3:])}
         self.members, self.clients, self.lost_requests, self.silent_member = {}, [], set(), None
         self.start_missing_members()
@@ -87,6 +88,7 @@ class Store:
         for port in self.peers.keys() - self.members.keys():
             flags = ["--addr", f"{HOST}:{port}", "--data-dir", port, "--auth-tokens", self.token_file]
             flags += ["--replication-self", self.peers[port], "--replication-members", ",".join(self.peers.values())]
+            flags += ["--replication-secret-file", self.secret_file]
             self.members[port] = self.programs.start(f"member-{port}", self.server, *flags)
         eventually("all members serve", lambda: all(map(self.serves, self.peers)))
         self.leader = eventually("a leader has two voters", lambda: next(filter(self.is_safe_leader, self.peers), None))

@@ -16,7 +16,8 @@ use crate::group::{Members, retry, wait_for};
 fn open(members: &Members, options: Options) -> ReplicatedStore {
     let read_program: ReadProgram = Arc::new(|_| panic!("a planted bug"));
     let own = members.addresses[0].clone();
-    let group = Group { members: vec![own.clone()], own, secrets: Vec::new(), reset_steps: Vec::new() };
+    let group =
+        Group { members: vec![own.clone()], own, secrets: Vec::new(), checks_clients: false, reset_steps: Vec::new() };
     let round_trip = Duration::from_millis(50);
     let store = ReplicatedStore::open_shard(
         &members.data(0),

@@ -83,7 +83,7 @@ impl Members {
     pub(crate) fn try_open_at(&mut self, number: usize, own: &str) -> Result<()> {
         let (members, secrets) = (self.addresses.clone(), vec![vec![7; 32]]);
         let reset_steps = Vec::from_iter(self.is_founded.then(|| "clear is_founded".to_owned()));
-        let group = Group { members, own: own.to_owned(), secrets, reset_steps };
+        let group = Group { members, own: own.to_owned(), secrets, checks_clients: false, reset_steps };
         let time = Arc::clone(&self.times[number]);
         self.clocks[number] = Clock::new(move || time.load(Ordering::SeqCst));
         let options = Options { clock: self.clocks[number].clone(), ..Options::default() };

@@ -36,7 +36,13 @@ fn start_fake(members: &Members, number: usize, level: Option<u32>) {
 /// Opens the first member, without a secret.
 fn open(members: &Members) -> Result<ReplicatedStore> {
     let own = members.addresses[0].clone();
-    let group = Group { members: members.addresses.clone(), own, secrets: Vec::new(), reset_steps: Vec::new() };
+    let group = Group {
+        members: members.addresses.clone(),
+        own,
+        secrets: Vec::new(),
+        checks_clients: false,
+        reset_steps: Vec::new(),
+    };
     ReplicatedStore::open(&members.data(0), Options::default(), group)
 }
 

@@ -70,7 +70,13 @@ fn a_direct_read_does_not_show_a_key_of_another_shard() {
     let members = Members::new(1);
     let own = members.addresses[0].clone();
     let secrets = vec![vec![7; 32]];
-    let group = Group { members: vec![own.clone()], own, secrets: secrets.clone(), reset_steps: Vec::new() };
+    let group = Group {
+        members: vec![own.clone()],
+        own,
+        secrets: secrets.clone(),
+        checks_clients: false,
+        reset_steps: Vec::new(),
+    };
     let shard = ShardSettings { number: 1, secrets, wanted: None };
     let refuse = Arc::new(|_: &_| Err(String::new()));
     let round_trip = Duration::from_millis(50);
