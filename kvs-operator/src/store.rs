@@ -74,7 +74,7 @@ use shards::{Shards, Summary};
 use status::{Features, Report, StatusInput, change_events};
 use validate::{Settings, ValidStore, ValidationError, validate};
 
-use crate::crd::{Auth, ConditionType, KvsStore, KvsStoreStatus, find_condition};
+use crate::crd::{ConditionType, KvsStore, KvsStoreStatus, find_condition};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
@@ -313,7 +313,7 @@ fn next_reconcile(pass: &Pass, report: &Report) -> Duration {
         || observed.secrets.problems().next().is_some()
         || evidence.missing_secret.is_some()
         || shards.fault.is_some();
-    let generates_token = valid.and_then(|valid| valid.spec.auth.as_ref()).is_some_and(Auth::generates_token);
+    let generates_token = valid.is_some_and(ValidStore::generates_token);
     let has_secrets = observed.secrets.token.is_some() && !generates_token || observed.secrets.certificate.is_some();
 
     let is_rolling_out = has_several && is_progressing;

@@ -171,3 +171,37 @@ async fn a_mistyped_token_list_is_reported_and_reaches_no_pod() {
     fixture.reconcile().await.unwrap();
     assert_eq!(fixture.auth(), generated_token(), "the revert must work");
 }
+
+#[tokio::test]
+async fn a_deleted_token_is_reported_while_pods_have_it() {
+    let fixture = Fixture::with_default_token().await;
+    let created = || fixture.server.calls().iter().filter(|call| call.object == "shop/secrets").count();
+    fixture.start_pods();
+    fixture.server.remove(TOKEN_SECRET);
+    fixture.reconcile().await.unwrap();
+    assert_eq!((fixture.reason("Degraded"), created()), (json!("SecretMissing"), 0));
+
+    fixture.server.remove("/api/v1/namespaces/shop/pods/orders-0");
+    fixture.reconcile().await.unwrap();
+    assert_eq!(created(), 1);
+}
+
+#[tokio::test]
+async fn the_secret_of_an_application_becomes_the_token_only_with_a_warning() {
+    let fixture = Fixture::with_default_token().await;
+    let warns = || fixture.server.get(STORE).unwrap()["status"]["warnings"].to_string().contains("has not generated");
+    assert!(!warns());
+    fixture.server.edit(TOKEN_SECRET, |secret| secret["metadata"]["labels"] = json!({}));
+    fixture.reconcile().await.unwrap();
+    assert!(warns());
+}
+
+#[tokio::test]
+async fn a_policy_against_the_default_token_is_reported() {
+    let fixture = Fixture::as_written("{}");
+    fixture.server.refuse(|call| call.body["spec"]["auth"].is_object().then_some(403));
+    fixture.reconcile().await.unwrap();
+
+    fixture.assert_refusal_names_the_way_out();
+    assert!(fixture.server.get(SET).is_none());
+}

@@ -9,6 +9,7 @@ use kube::ResourceExt;
 use kvs_resources::reasons;
 use serde_json::json;
 
+use super::generated_secret::is_generated;
 use super::observed::Observed;
 use super::restore_mark::own;
 use super::validate::{AccessOrigin, ValidStore, ValidationError};
@@ -117,7 +118,7 @@ async fn has_had_token(cluster: &Cluster, store: &KvsStore, valid: &ValidStore) 
         return Ok(true);
     }
     let secret = cluster.objects::<Secret>(&valid.namespace).get(&names::token_secret(&valid.name)).await?;
-    Ok(secret.is_some_and(|secret| secret.labels().get(names::MANAGED_BY).is_some_and(|by| by == names::OPERATOR)))
+    Ok(secret.as_ref().is_some_and(is_generated))
 }
 
 /// A paused store gets its token when it is managed again, and has no pods until then.
@@ -129,7 +130,14 @@ async fn write_token(cluster: &Cluster, store: &KvsStore, valid: &ValidStore) ->
     // With the version, the patch can't replace an `auth` that a user has just written.
     let metadata = json!({"resourceVersion": store.resource_version(), "annotations": {names::DEFAULT_TOKEN: "true"}});
     let patch = json!({"metadata": metadata, "spec": {"auth": {"mode": "Token", "generateToken": true}}});
-    let written = cluster.objects::<KvsStore>(&valid.namespace).merge(&valid.name, &patch).await?;
+    let written = match cluster.objects::<KvsStore>(&valid.namespace).merge(&valid.name, &patch).await {
+        Err(error) if error.is_refusal() => {
+            return Ok(refusal(&format!(
+                "is missing, and the operator may not add it ({error}); write auth: {{mode: Token, generateToken: true}}"
+            )));
+        }
+        written => written?,
+    };
     disown(cluster, &written).await?;
 
     let own_secret = store.spec.auth.as_ref().and_then(|auth| auth.token_secret_ref.as_ref());

@@ -3,12 +3,13 @@
 //! Invariant: an existing Secret is never changed, so an administrator may change it, and the operator needs no
 //! permission to change Secrets.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 use kvs_protocol::crypto;
 
 use super::validate::ValidStore;
-use crate::crd::{Auth, ClaimRetention};
+use crate::crd::ClaimRetention;
 use crate::error::Error;
 use crate::names;
 use crate::pod_layout::GENERATED_TOKEN_KEY;
@@ -21,44 +22,73 @@ pub(super) async fn create(
     name: &str,
     entries: impl FnOnce(String) -> Vec<(&'static str, String)>,
 ) -> Result<(), Error> {
-    find_or_create(cluster, store, store.metadata(name.to_owned()), entries).await.map(drop)
+    if cluster.objects::<Secret>(&store.namespace).get(name).await?.is_some() {
+        return Ok(());
+    }
+    create_new(cluster, store, store.metadata(name.to_owned()), entries).await
 }
 
-/// Returns the Secret if it exists already.
-async fn find_or_create<'a>(
+async fn create_new<'a>(
     cluster: &Cluster,
     store: &ValidStore,
     metadata: ObjectMeta,
     entries: impl FnOnce(String) -> Vec<(&'a str, String)>,
-) -> Result<Option<Secret>, Error> {
+) -> Result<(), Error> {
     let (secrets, name) = (cluster.objects::<Secret>(&store.namespace), metadata.name.clone().unwrap_or_default());
-    if let Some(found) = secrets.get(&name).await? {
-        return Ok(Some(found));
-    }
     let mut random = [0; 32];
     crypto::provider().secure_random.fill(&mut random).expect("the system has random numbers");
     let entries = entries(hex::encode(random)).into_iter().map(|(key, value)| (key.to_owned(), value));
     let secret = Secret { metadata, string_data: Some(entries.collect()), ..Secret::default() };
-    secrets.create(&name, &secret).await.map(|()| None)
+    secrets.create(&name, &secret).await
 }
 
 /// Creates the Secret with the clients' token, if the spec asks for it. Returns the Secret if it exists
 /// already, and adds a warning to the store for each way in which it is outdated.
 pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> Result<Option<Secret>, Error> {
-    if store.is_paused() || !store.spec.auth.as_ref().is_some_and(Auth::generates_token) {
+    if store.is_paused() || !store.generates_token() {
         return Ok(None);
     }
-    let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
-    let warnings = found.as_ref().map(|secret| {
-        [
-            deletion_warning(store, &secret.metadata),
-            port_warning(store, secret),
-            scheme_warning(store, secret),
-            keys_warning(store, secret),
-        ]
-    });
-    store.warnings.extend(warnings.into_iter().flatten().flatten());
-    Ok(found)
+    let name = names::token_secret(&store.name);
+    let Some(found) = cluster.objects::<Secret>(&store.namespace).get(&name).await? else {
+        // A new token would lock out all clients of the running servers.
+        if !is_mounted(cluster, store, &name).await? {
+            create_new(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
+        }
+        return Ok(None);
+    };
+
+    let warnings = [
+        origin_warning(store, &found),
+        deletion_warning(store, &found.metadata),
+        port_warning(store, &found),
+        scheme_warning(store, &found),
+        keys_warning(store, &found),
+    ];
+    store.warnings.extend(warnings.into_iter().flatten());
+    Ok(Some(found))
+}
+
+/// Whether a pod of the store that is not about to end has this Secret.
+async fn is_mounted(cluster: &Cluster, store: &ValidStore, secret: &str) -> Result<bool, Error> {
+    let pods = cluster.objects::<Pod>(&store.namespace).list(&names::selector(&store.name)).await?;
+    let staying = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let volumes = staying.filter_map(|pod| pod.spec.as_ref()?.volumes.as_ref()).flatten();
+    Ok(volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_deref()).any(|name| name == secret))
+}
+
+/// Whether the operator has created a Secret, and not an application that uses the same name.
+pub(super) fn is_generated(secret: &Secret) -> bool {
+    secret.labels().get(names::MANAGED_BY).is_some_and(|by| by == names::OPERATOR)
+}
+
+fn origin_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
+    let name = names::token_secret(&store.name);
+    (!is_generated(secret)).then(|| {
+        format!(
+            "the operator has not generated Secret {name}, so its token may be weak, or meant for something else; if it \
+             is the right one, name it in spec.auth.tokenSecretRef"
+        )
+    })
 }
 
 fn retains_data(store: &ValidStore) -> bool {

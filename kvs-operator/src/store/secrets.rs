@@ -149,7 +149,9 @@ pub fn check_token(
     secret: Option<&Secret>,
 ) -> Result<TokenVersion, Problem> {
     let SecretKeyRef { name, key } = wanted;
-    let secret = secret.ok_or_else(|| missing(name, &store.namespace, &format!("the token under the key {key}")))?;
+    let or_new = if store.generates_token() { ", or hibernate and resume the store for a new token" } else { "" };
+    let content = format!("the token under the key {key}{or_new}");
+    let secret = secret.ok_or_else(|| missing(name, &store.namespace, &content))?;
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
     let unusable = |cause| Problem::blocks(reasons::TOKEN_UNUSABLE, format!("key {key} of Secret {name}: {cause}"));
     let text = text_file::decode(bytes);

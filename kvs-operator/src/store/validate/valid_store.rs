@@ -82,6 +82,11 @@ pub struct ServerTls {
 }
 
 impl ValidStore {
+    /// Whether the operator creates the Secret with the token.
+    pub(crate) fn generates_token(&self) -> bool {
+        self.spec.auth.as_ref().is_some_and(crate::crd::Auth::generates_token)
+    }
+
     /// Returns a copy of the store that uses `image` as its server image.
     #[must_use]
     pub(crate) fn with_image(&self, image: &str) -> Self {
