@@ -50,6 +50,23 @@ impl World {
 }
 
 #[test]
+fn a_group_grows_only_after_its_pods_have_a_new_image() {
+    let (mut world, spec) = (World::default(), "{replicas: 5, image: 'kvs:2'}");
+    let roll_out = |world: &mut World, revision: &str| {
+        let status = json!({"replicas": 3, "updateRevision": "new"});
+        world.0.stateful_set.as_mut().unwrap().status = serde_json::from_value(status).unwrap();
+        let pod = json!({"metadata": {"name": "orders-0", "labels": {"controller-revision-hash": revision}}});
+        world.0.pods = vec![serde_json::from_value(pod).unwrap()];
+    };
+    assert_eq!(world.apply("{replicas: 3}"), (3, 3));
+    assert_eq!(world.apply(spec), (3, 3));
+    roll_out(&mut world, "old");
+    assert_eq!(world.apply(spec), (3, 3));
+    roll_out(&mut world, "new");
+    assert_eq!(world.apply(spec), (5, 5));
+}
+
+#[test]
 fn a_store_has_at_least_as_many_pods_as_its_group_has_members() {
     let mut world = World::default();
     assert_eq!(world.apply("{}"), (1, 0), "a store with one member does not replicate");

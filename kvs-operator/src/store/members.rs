@@ -18,7 +18,9 @@ use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 use kvs_resources::advice::SET_ASIDE;
 
+use super::build::server_image;
 use super::claim_marks::{CurrentClaims, is_former, is_single};
+use super::fallback::{new_revision, revision_of};
 use super::group::{self, member_list, recorded_pods, serves_alone};
 use super::observed::Observed;
 use super::old_release;
@@ -85,7 +87,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
             // Keep the member list of a hibernated store, because its members must start before they can change the
             // membership.
             let is_hibernated = live.is_some_and(|live| live.replicas == Some(0));
-            let is_kept = is_held || is_hibernated || depends_on_leaving_member(&store, observed);
+            let waits_for_image = store.members > listed && is_changing_image(&store, observed);
+            let is_kept = is_held || is_hibernated || waits_for_image || depends_on_leaving_member(&store, observed);
             let group = if is_kept { listed } else { store.members };
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             let pods = set.and_then(recorded_pods).or(size_on_volumes).unwrap_or(listed);
@@ -100,6 +103,14 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
         None => (store.members, store.group),
     };
     ValidStore { members, group, is_founded, has_data, ..store }
+}
+
+/// Whether pods are still to get the image of the spec. If that image fails, a lost pod can fall back to the former
+/// template only while both templates list the same members.
+fn is_changing_image(store: &ValidStore, observed: &Observed) -> bool {
+    let (Some(image), Some(set)) = (&store.spec.image, &observed.stateful_set) else { return false };
+    let is_outdated = |pod: &Pod| revision_of(pod) != new_revision(set);
+    server_image(set) != Some(image) || observed.pods.iter().any(is_outdated)
 }
 
 /// Whether the data of a store is known to be that of one unreplicated server.
