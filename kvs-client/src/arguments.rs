@@ -36,7 +36,8 @@ pub(crate) use expiry::time_left;
 pub(crate) use history::{HistoryQuery, LocalHistoryFlags};
 pub(crate) use kubectl::{
     ChangeFlags, DrillFlags, HistoryFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand,
-    KubectlHandOverFlags, LogsFlags, RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, TargetFlags,
+    KubectlHandOverFlags, LogsFlags, RepairFlags, ReplaceVolumesFlags, ReportFlags, RestoreFlags, RotateTokenFlags,
+    TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
 pub(crate) use restore::{KeyFlags, LocalRestoreFlags};

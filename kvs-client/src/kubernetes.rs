@@ -25,6 +25,7 @@ mod replace_volumes;
 mod report;
 mod restore;
 mod restore_keys;
+mod rotate_token;
 mod scratch;
 mod shards;
 mod source;
@@ -77,6 +78,7 @@ pub(crate) async fn run(
         }
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
         KubectlCommand::ReplaceVolumes(flags) => replace_volumes::run(cluster, id, flags, output).await,
+        KubectlCommand::RotateToken(flags) => rotate_token::run(cluster, id, connection, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
         KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,
         KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, id, flags, output).await,

@@ -205,3 +205,23 @@ async fn a_policy_against_the_default_token_is_reported() {
     fixture.assert_refusal_names_the_way_out();
     assert!(fixture.server.get(SET).is_none());
 }
+
+#[tokio::test]
+async fn the_pods_load_the_list_of_a_rotation_and_keep_it_while_the_secret_is_unreadable() {
+    let fixture = Fixture::with_default_token().await;
+    let list = k8s_openapi::ByteString(b"tokens: [{name: token-2, role: write, token: other}]".into());
+    fixture.server.edit(TOKEN_SECRET, |secret| secret["data"]["tokens"] = json!(list));
+    fixture.reconcile().await.unwrap();
+    let template = fixture.template();
+    assert!(template.to_string().contains(r#""key":"tokens""#), "{template}");
+    assert!(fixture.server.get(STORE).unwrap()["status"]["warnings"].to_string().contains("which lacks its token"));
+
+    fixture.start_pods();
+    fixture.server.remove(TOKEN_SECRET);
+    fixture.reconcile().await.unwrap();
+    assert_eq!(fixture.template(), template);
+
+    fixture.change("auth", Value::Null);
+    fixture.reconcile().await.unwrap();
+    assert_eq!(fixture.auth(), generated_token());
+}

@@ -4,8 +4,8 @@
 //! all pods.
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, KeyToPath, PersistentVolumeClaimVolumeSource, PodSecurityContext, SeccompProfile, SecretVolumeSource,
-    SecurityContext, Volume, VolumeMount,
+    Capabilities, KeyToPath, PersistentVolumeClaimVolumeSource, PodSecurityContext, PodSpec, SeccompProfile,
+    SecretVolumeSource, SecurityContext, Volume, VolumeMount,
 };
 use kvs_protocol::kubernetes::layout;
 
@@ -41,6 +41,8 @@ pub const SHARDS_MOUNT: &str = "/etc/kvs-shards";
 pub const SHARDS_VOLUME: &str = "kvs-shards";
 /// The key of the token in a Secret that the operator generates.
 pub const GENERATED_TOKEN_KEY: &str = "token";
+/// The key that `kubectl kvs rotate-token` adds to that Secret. If it exists, the servers load this list of tokens.
+pub const TOKEN_LIST_KEY: &str = "tokens";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
 /// The key of the ConfigMap that exists once a single server has served.
@@ -157,4 +159,12 @@ pub fn mount(volume: &str, path: &str) -> VolumeMount {
 #[must_use]
 pub fn mount_read_only(volume: &str, path: &str) -> VolumeMount {
     VolumeMount { read_only: Some(true), ..mount(volume, path) }
+}
+
+/// Whether a pod has the list of tokens in the generated Secret with this name.
+#[must_use]
+pub fn mounts_token_list(pod: &PodSpec, name: &str) -> bool {
+    let secrets = pod.volumes.iter().flatten().filter_map(|volume| volume.secret.as_ref());
+    let generated = secrets.filter(|secret| secret.secret_name.as_deref() == Some(name));
+    generated.flat_map(|secret| secret.items.iter().flatten()).any(|item| item.key == TOKEN_LIST_KEY)
 }

@@ -130,6 +130,8 @@ pub const STORE_REPLACED: &str = "StoreReplaced";
 pub const TIME_NOT_ARCHIVED: &str = "TimeNotArchived";
 /// The token can't be used.
 pub const TOKEN_UNUSABLE: &str = "TokenUnusable";
+/// All members have loaded the tokens. It is also the type of that condition.
+pub const TOKENS_LOADED: &str = "TokensLoaded";
 /// No node can run a pod.
 pub const UNSCHEDULABLE: &str = "Unschedulable";
 /// A volume is full.

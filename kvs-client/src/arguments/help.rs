@@ -19,6 +19,7 @@ pub(super) const OF_PLUGIN: &[Group] = &[
     ("Commands that save data and bring it back", &["backup", "backups", "history", "restore", "drill"]),
     ("Commands that stop and start a store", &["hibernate", "resume", "pause", "unpause"]),
     ("Commands that move a store", &["replace-volumes", "hand-over"]),
+    ("Commands for access", &["rotate-token"]),
     ("Commands for a damaged store", &["repair", "recover"]),
 ];
 

@@ -97,6 +97,11 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs replace-volumes quickstart\n  kubectl kvs replace-volumes quickstart --member 1"
     )]
     ReplaceVolumes(ReplaceVolumesFlags),
+    /// Replace the generated token; the old one works until a second call with --revoke
+    #[command(
+        after_help = "Examples:\n  kubectl kvs rotate-token quickstart\n  kubectl kvs rotate-token quickstart --revoke"
+    )]
+    RotateToken(RotateTokenFlags),
     /// Find out which keys of a damaged, hibernated store can be saved; with --yes, save them
     #[command(after_help = "Examples:\n  kubectl kvs repair quickstart\n  kubectl kvs repair quickstart --yes")]
     Repair(RepairFlags),
@@ -129,6 +134,7 @@ impl KubectlCommand {
             Self::Restore(flags) => &flags.store,
             Self::History(flags) => &flags.store,
             Self::ReplaceVolumes(flags) => &flags.store,
+            Self::RotateToken(flags) => &flags.store,
             Self::HandOver(flags) => &flags.store,
             Self::Drill(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
@@ -370,6 +376,23 @@ pub(crate) struct ReplaceVolumesFlags {
     pub(crate) yes: bool,
     /// The maximum time to wait for each member
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_REPLACE_VOLUMES_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
+}
+
+/// The arguments of `rotate-token`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct RotateTokenFlags {
+    #[command(flatten)]
+    pub(crate) store: StoreFlags,
+    /// Revoke the old token; first names the clients that still use it, and asks
+    #[arg(long, env = "KVS_ROTATE_TOKEN_REVOKE", value_parser = BoolishValueParser::new())]
+    pub(crate) revoke: bool,
+    /// Don't ask
+    #[arg(long, env = "KVS_ROTATE_TOKEN_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+    /// The maximum time to wait until all members have loaded the tokens
+    #[arg(long, value_name = "SECONDS", default_value_t = 1_800, env = "KVS_ROTATE_TOKEN_WAIT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) wait: u64,
 }

@@ -16,7 +16,7 @@ use super::validate::{AccessOrigin, ValidStore, ValidationError};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
-use crate::pod_layout::{AUTH_VOLUME, CA_KEY, GENERATED_TOKEN_KEY, TLS_VOLUME};
+use crate::pod_layout::{AUTH_VOLUME, CA_KEY, GENERATED_TOKEN_KEY, TLS_VOLUME, TOKEN_LIST_KEY};
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reporter::{Event, record};
 
@@ -95,11 +95,8 @@ fn pods(store: &KvsStore, observed: &Observed) -> Option<Pods> {
 
     let Some(token) = secret(AUTH_VOLUME) else { return Some(Pods::Open) };
     let has_generated_name = token.secret_name == Some(names::token_secret(&store.name_any()));
-    Some(if has_generated_name && has_key(token, GENERATED_TOKEN_KEY) {
-        Pods::GeneratedToken
-    } else {
-        Pods::OtherProof
-    })
+    let has_generated_key = has_key(token, GENERATED_TOKEN_KEY) || has_key(token, TOKEN_LIST_KEY);
+    Some(if has_generated_name && has_generated_key { Pods::GeneratedToken } else { Pods::OtherProof })
 }
 
 fn has_key(volume: &SecretVolumeSource, key: &str) -> bool {

@@ -7,12 +7,15 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 use kvs_protocol::crypto;
+use kvs_protocol::digest::digest;
+use kvs_protocol::token_file::TokenFile;
 
+use super::observed::Observed;
 use super::validate::ValidStore;
 use crate::crd::ClaimRetention;
 use crate::error::Error;
 use crate::names;
-use crate::pod_layout::GENERATED_TOKEN_KEY;
+use crate::pod_layout::{GENERATED_TOKEN_KEY, TOKEN_LIST_KEY, mounts_token_list};
 use crate::runtime::cluster::Cluster;
 
 /// Creates the Secret `name` if it does not exist. `entries` builds its content from 64 random hex digits.
@@ -59,6 +62,7 @@ pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> R
 
     let warnings = [
         origin_warning(store, &found),
+        list_warning(store, &found),
         deletion_warning(store, &found.metadata),
         port_warning(store, &found),
         scheme_warning(store, &found),
@@ -87,6 +91,34 @@ fn origin_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
         format!(
             "the operator has not generated Secret {name}, so its token may be weak, or meant for something else; if it \
              is the right one, name it in spec.auth.tokenSecretRef"
+        )
+    })
+}
+
+/// Gives the pods the list of a rotated token. While the Secret is unusable, they keep the key that they have.
+pub(super) fn follow_rotation(store: &mut ValidStore, observed: &Observed) {
+    let is_list = match &observed.secrets.token {
+        Some(Ok(token)) => token.is_list,
+        _ => observed.template().is_some_and(|pod| mounts_token_list(pod, &names::token_secret(&store.name))),
+    };
+    if is_list
+        && store.generates_token()
+        && let Some(token) = &mut store.token_secret
+    {
+        TOKEN_LIST_KEY.clone_into(&mut token.key);
+    }
+}
+
+/// Once the servers load the list, a change of the token alone would revoke nothing.
+fn list_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
+    let data = secret.data.as_ref()?;
+    let list = TokenFile::parse(str::from_utf8(&data.get(TOKEN_LIST_KEY)?.0).ok()?).ok()?;
+    let token = digest(data.get(GENERATED_TOKEN_KEY)?.0.trim_ascii());
+    let name = names::token_secret(&store.name);
+    list.tokens.iter().all(|(listed, _)| *listed != token).then(|| {
+        format!(
+            "the servers load the key {TOKEN_LIST_KEY} of Secret {name}, which lacks its {GENERATED_TOKEN_KEY}; undo that \
+             change, and run kubectl kvs rotate-token"
         )
     })
 }

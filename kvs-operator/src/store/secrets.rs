@@ -25,7 +25,7 @@ use rustls::sign::CertifiedKey;
 use super::validate::{ServerTls, ValidStore};
 use crate::crd::SecretKeyRef;
 use crate::error::Error;
-use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY};
+use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY, TOKEN_LIST_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
@@ -51,6 +51,8 @@ pub struct TokenVersion {
     pub resource_version: String,
     /// The [`tokens_check`](kvs_protocol::status::Status::tokens_check) of a server that has loaded it.
     pub check: u16,
+    /// Whether a rotation has given a generated Secret a list of tokens, which the servers load instead of its token.
+    pub is_list: bool,
 }
 
 /// A certificate that matches its private key.
@@ -152,13 +154,19 @@ pub fn check_token(
     let or_new = if store.generates_token() { ", or hibernate and resume the store for a new token" } else { "" };
     let content = format!("the token under the key {key}{or_new}");
     let secret = secret.ok_or_else(|| missing(name, &store.namespace, &content))?;
+    let is_list = store.generates_token() && value(secret, TOKEN_LIST_KEY).is_some();
+    let key = if is_list { TOKEN_LIST_KEY } else { key };
     let bytes = value(secret, key).ok_or_else(|| no_key(name, key, "put the token there"))?;
     let unusable = |cause| Problem::blocks(reasons::TOKEN_UNUSABLE, format!("key {key} of Secret {name}: {cause}"));
     let text = text_file::decode(bytes);
     let text = std::str::from_utf8(&text).ok().filter(|text| !text.trim().is_empty());
     let text = text.ok_or_else(|| unusable("it has no text; set it to a token, or to the list of tokens".into()))?;
     TokenFile::parse(text).map_err(unusable)?;
-    Ok(TokenVersion { resource_version: secret.resource_version().unwrap_or_default(), check: check_of(bytes) })
+    Ok(TokenVersion {
+        resource_version: secret.resource_version().unwrap_or_default(),
+        check: check_of(bytes),
+        is_list,
+    })
 }
 
 /// Checks the Secret that holds the TLS certificate and its private key.

@@ -3,6 +3,7 @@
 //! Invariant: the message names the version of the Secret, because no watch reports a newer one.
 
 use kube::runtime::reflector::ObjectRef;
+use kvs_resources::reasons::TOKENS_LOADED;
 
 use super::observe::{Observed, Observer};
 use super::part::Part;
@@ -11,9 +12,6 @@ use super::validate::ValidStore;
 use crate::crd::KvsStore;
 use crate::names;
 use crate::runtime::condition::ConditionValue;
-
-/// The type of the condition, and its reason when it holds.
-const TOKENS_LOADED: &str = "TokensLoaded";
 
 /// A pod, with its [`tokens_check`](kvs_protocol::status::Status::tokens_check).
 type Report = (String, Option<u16>);
@@ -53,7 +51,7 @@ mod tests {
 
     #[test]
     fn the_condition_names_each_member_without_the_current_tokens() {
-        let token = TokenVersion { resource_version: "7".into(), check: 0xba78 };
+        let token = TokenVersion { resource_version: "7".into(), check: 0xba78, is_list: false };
         let of = |checks: [Option<u16>; 3]| {
             let reports: Vec<_> = (0..).map(|ordinal| names::member("orders", ordinal)).zip(checks).collect();
             let condition = compare("orders-token", &token, &reports);

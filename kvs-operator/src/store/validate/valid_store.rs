@@ -12,7 +12,8 @@ use kvs_resources::image::pull_policy;
 use kvs_resources::pods::base;
 
 use crate::crd::{
-    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStore, KvsStoreSpec, ReconcilePolicy, SecretKeyRef,
+    Auth, ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStore, KvsStoreSpec, ReconcilePolicy,
+    SecretKeyRef,
 };
 use crate::names;
 use crate::pod_layout::{AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TLS_MOUNT, TLS_VOLUME, mount_read_only};
@@ -84,7 +85,7 @@ pub struct ServerTls {
 impl ValidStore {
     /// Whether the operator creates the Secret with the token.
     pub(crate) fn generates_token(&self) -> bool {
-        self.spec.auth.as_ref().is_some_and(crate::crd::Auth::generates_token)
+        self.spec.auth.as_ref().is_some_and(Auth::generates_token)
     }
 
     /// Returns a copy of the store that uses `image` as its server image.

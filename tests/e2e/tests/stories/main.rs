@@ -56,6 +56,7 @@ mod repair;
 mod restricted;
 mod retention;
 mod rollout;
+mod rotation;
 mod s3_server;
 mod serving;
 mod shards;
@@ -201,6 +202,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_group_of_five_hibernates_between_two_changes_of_its_size", group::hibernates_between_scales),
         Test::new("a_group_rotates_its_secrets_and_expands_its_volumes", group::rotates_secrets_and_expands),
         Test::new("lost_parts_a_group_returns_without_its_first_pvc", lost_parts::group_returns).with_limit(PAGE_LIMIT),
+        Test::new("a_token_rotation_fails_no_request", rotation::fails_no_request).with_limit(2 * PAGE_LIMIT),
         Test::new("lost_parts_a_single_server_refuses_to_start_empty", lost_parts::single_server_refuses),
         Test::new("lost_parts_a_namespace_returns_on_retained_volumes", lost_parts::namespace_returns)
             .with_limit(PAGE_LIMIT),
