@@ -135,7 +135,7 @@ fn both_sides_name_both_choices_if_a_member_has_data_of_its_own() {
 
     for (member, choice) in [(0, "move this member's away"), (members.leader(), "move its data directory away")] {
         let problem = poll("the member names the conflict", || {
-            members.status(member)["problem"].as_str().filter(|text| text.contains("empty")).map(str::to_owned)
+            members.status(member)["problem"].as_str().filter(|text| text.contains(" away")).map(str::to_owned)
         });
         assert!(problem.contains(choice) && problem.contains("of all other members away"), "{problem}");
     }
