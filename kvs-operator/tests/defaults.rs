@@ -173,16 +173,17 @@ async fn a_mistyped_token_list_is_reported_and_reaches_no_pod() {
 }
 
 #[tokio::test]
-async fn a_deleted_token_is_reported_while_pods_have_it() {
+async fn a_deleted_token_is_replaced_only_in_hibernation() {
     let fixture = Fixture::with_default_token().await;
     let created = || fixture.server.calls().iter().filter(|call| call.object == "shop/secrets").count();
-    fixture.start_pods();
     fixture.server.remove(TOKEN_SECRET);
     fixture.reconcile().await.unwrap();
     assert_eq!((fixture.reason("Degraded"), created()), (json!("SecretMissing"), 0));
 
-    fixture.server.remove("/api/v1/namespaces/shop/pods/orders-0");
-    fixture.reconcile().await.unwrap();
+    for state in ["Hibernated", "Running"] {
+        fixture.change("desiredState", state.into());
+        fixture.reconcile().await.unwrap();
+    }
     assert_eq!(created(), 1);
 }
 

@@ -3,7 +3,8 @@
 //! Invariant: an existing Secret is never changed, so an administrator may change it, and the operator needs no
 //! permission to change Secrets.
 
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 use kvs_protocol::crypto;
@@ -14,7 +15,7 @@ use super::observed::Observed;
 use super::validate::ValidStore;
 use crate::crd::ClaimRetention;
 use crate::error::Error;
-use crate::names;
+use crate::names::{self, MANAGED_BY, OPERATOR};
 use crate::pod_layout::{GENERATED_TOKEN_KEY, TOKEN_LIST_KEY, mounts_token_list};
 use crate::runtime::cluster::Cluster;
 
@@ -72,25 +73,26 @@ pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> R
     Ok(Some(found))
 }
 
-/// Whether a pod of the store that is not about to end has this Secret.
+/// Whether the store is running with this Secret. Its pods don't tell, because they may be restarting.
 async fn is_mounted(cluster: &Cluster, store: &ValidStore, secret: &str) -> Result<bool, Error> {
-    let pods = cluster.objects::<Pod>(&store.namespace).list(&names::selector(&store.name)).await?;
-    let staying = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-    let volumes = staying.filter_map(|pod| pod.spec.as_ref()?.volumes.as_ref()).flatten();
-    Ok(volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_deref()).any(|name| name == secret))
+    let set = cluster.objects::<StatefulSet>(&store.namespace).get(&store.name).await?;
+    let own = set.filter(|set| set.owner_references().iter().all(|owner| owner.uid == store.owner.uid));
+    let running = own.and_then(|set| set.spec).filter(|spec| spec.replicas != Some(0));
+    let volumes = running.and_then(|spec| spec.template.spec?.volumes).unwrap_or_default();
+    Ok(volumes.iter().filter_map(|volume| volume.secret.as_ref()?.secret_name.as_deref()).any(|name| name == secret))
 }
 
 /// Whether the operator has created a Secret, and not an application that uses the same name.
 pub(super) fn is_generated(secret: &Secret) -> bool {
-    secret.labels().get(names::MANAGED_BY).is_some_and(|by| by == names::OPERATOR)
+    secret.labels().get(MANAGED_BY).is_some_and(|by| by == OPERATOR)
 }
 
 fn origin_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
-    let name = names::token_secret(&store.name);
+    let (name, namespace) = (names::token_secret(&store.name), &store.namespace);
     (!is_generated(secret)).then(|| {
         format!(
-            "the operator has not generated Secret {name}, so its token may be weak, or meant for something else; if it \
-             is the right one, name it in spec.auth.tokenSecretRef"
+            "the operator has not generated Secret {name}, so its token may be weak, and it may lack the keys url, \
+             host and port; if it is the right one, run: kubectl --namespace {namespace} label secret {name} {MANAGED_BY}={OPERATOR}"
         )
     })
 }

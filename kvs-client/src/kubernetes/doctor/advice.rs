@@ -7,10 +7,15 @@ use crate::connection::store::secrets::NamedSecrets;
 /// The command of kubectl that changes the spec of a store.
 pub(super) const EDIT: &str = "edit kvsstore";
 
-/// The command that creates the Secret with the token.
+/// The command that puts the token into its Secret, whether or not that exists.
 pub(super) fn create_token(store: &StoreObject, id: &StoreName) -> String {
     match NamedSecrets::of(store).token {
-        Some((name, key)) => id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt")),
+        Some((name, key)) => {
+            let create = id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt"));
+            format!(
+                "{create} --dry-run=client --output yaml | kubectl apply --server-side --force-conflicts --filename -"
+            )
+        }
         None => id.kubectl("get secrets"),
     }
 }
