@@ -106,14 +106,15 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
 fn a_team_restores_its_own_keys_and_no_others() {
     let scene = Scene::new(None);
     let source = Server::start_scratch(&scene.path("source"));
-    for line in ["set shop:cart book", "redis RPUSH shop:jobs a", "set bank:card 4111"] {
+    for line in ["set shop:cart book", "redis RPUSH shop:jobs a", "set motd hi", "set bank:card 4111"] {
         source.succeed(line);
     }
     let backup = scene.path("backup").display().to_string();
     source.succeed(&format!("backup {backup}"));
 
     let tokens = scene.path("tokens");
-    fs::write(&tokens, "tokens: [{name: shop, role: write, token: token-of-the-shop, keys: ['shop:*']}]").unwrap();
+    fs::write(&tokens, "tokens: [{name: shop, role: write, token: token-of-the-shop, keys: ['shop:*', motd]}]")
+        .unwrap();
     fs::write(scene.path("token"), "token-of-the-shop").unwrap();
     let server = Server::start_with(&scene.path("data"), &[format!("--auth-tokens={}", tokens.display())]);
     let restore = |flags: &str, code, words| {
@@ -121,8 +122,9 @@ fn a_team_restores_its_own_keys_and_no_others() {
     };
 
     restore("--prefix shop:", 0, "restored 2 keys");
+    restore("--key motd", 0, "restored 1 key");
     restore("--key shop:cart --as shop:old:", 0, "restored 1 key");
-    restore("--key shop:cart --key bank:card --replace", 4, "limited to the keys [shop:*]");
+    restore("--key shop:cart --key bank:card --replace", 4, "limited to the keys [shop:*, motd]");
 }
 
 #[test]

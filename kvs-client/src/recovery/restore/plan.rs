@@ -16,18 +16,17 @@ use super::left_alone::LeftAlone;
 use super::{Report, held_jobs};
 use crate::arguments::KeyFlags;
 use crate::connection::databases;
+use crate::connection::redis::Reply;
 use crate::connection::shards::{self, Router};
 use crate::error::Error;
 use crate::escape::{self, excerpt};
 use crate::output::{self, Output, print_info};
 use crate::recovery::archive::announce_restore;
-use crate::transfer::collection::{StoreEndpoint, Versions, for_each_key};
+use crate::transfer::collection::{Endpoint as _, StoreEndpoint, Versions};
 use crate::transfer::import::{Imported, OldKeys, Survey};
 
 /// The first restored write follows the time that undoes it by at least this pause.
 const UNDO_MARGIN: Duration = Duration::from_millis(2);
-/// No key has this end. Removing such a key among the restored ones shows whether the client may write them.
-const PROBE_SUFFIX: &[u8] = b".probe.kvs-client-partial";
 
 /// A restore of some keys into a running store.
 pub(crate) struct KeyRestore<'a> {
@@ -61,16 +60,24 @@ impl<'a> KeyRestore<'a> {
     /// Prints the first lines of the plan. Fails if the store refuses this client, before the slow part begins.
     pub(crate) async fn begin(&mut self, source: &str, scratch: &str, flushes: Vec<String>) -> Result<(), Error> {
         let Selection { database, patterns } = self.selection;
-        let probes =
-            Vec::from_iter(patterns.iter().map(|pattern| [self.prefix(), &pattern.start, PROBE_SUFFIX].concat()));
-        databases::has_keys(&mut self.session, *database, &probes).await?;
-        for_each_key(&mut StoreEndpoint::new(&self.session), (*database).into(), b"DEL", &probes).await?;
+        let names = Vec::from_iter(patterns.iter().map(|pattern| [self.prefix(), &pattern.start].concat()));
+        databases::has_keys(&mut self.session, *database, &names).await?;
+        self.check_right_to_write(&names).await?;
 
         let (keys, store) = (Vec::from_iter(patterns.iter().map(describe)).join(" and "), self.session.target_name());
         let mut lines = vec![format!("plan: restore {keys} in database {database} of {store} from {source}")];
         lines.extend(flushes);
         lines.push(format!("scratch: {scratch}"));
         self.print(&lines)
+    }
+
+    /// Renames each key to itself, which needs the right to write that very key, and changes nothing.
+    async fn check_right_to_write(&self, names: &[Vec<u8>]) -> Result<(), Error> {
+        let mut endpoint = StoreEndpoint::new(&self.session);
+        let commands = Vec::from_iter(names.iter().map(|name| vec![b"RENAMENX".to_vec(), name.clone(), name.clone()]));
+        let replies = endpoint.send(self.selection.database.into(), &commands).await?;
+        let refusal = replies.iter().filter_map(Reply::error).find(|text| !text.starts_with("ERR no such key"));
+        refusal.map_or(Ok(()), |text| Err(endpoint.refused(text)))
     }
 
     /// What the store reports about its archive, if it has one.
