@@ -254,9 +254,11 @@ fn value_of<T>(field: &str, limit: Limit<T>) -> Result<Option<T>, String> {
 
 /// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
 fn is_meant_as_yaml(word: &str) -> bool {
-    word.split_once(':').is_some_and(|(before, after)| {
-        before.starts_with('{') || after.is_empty() || matches!(before, "tokens" | "certificates")
-    })
+    let is_field = |name| matches!(name, "tokens" | "certificates");
+    match word.split_once(':') {
+        Some((before, after)) => before.starts_with('{') || after.is_empty() || is_field(before),
+        None => is_field(word),
+    }
 }
 
 /// Whether `word` parses as an empty YAML document, such as `null` or `{}`. A configuration template with missing

@@ -283,7 +283,7 @@ mod tests {
         }
         let json = Credentials::parse(r#"{"tokens":[{"name":"a","role":"read","token":"b:c"}]}"#).unwrap();
         assert_eq!(json.of_token(&digest(b"b:c")), unlimited(Role::Read));
-        for yaml in ["tokens:[]", "token:", "{tokens:"] {
+        for yaml in ["tokens", "tokens:[]", "token:", "{tokens:"] {
             assert!(Credentials::parse(yaml).is_err(), "{yaml} was accepted as a token");
         }
     }
