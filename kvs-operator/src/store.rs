@@ -177,7 +177,7 @@ impl StoreReconciler {
         };
 
         let mut observed = observer.observe(store, Some(&valid), found).await?;
-        generated_secret::follow_rotation(&mut valid, &observed);
+        generated_secret::follow_rotation(&mut valid, &observed.secrets, observed.template());
         let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
         collect::add_evidence(observer, store, &valid, &mut observed).await?;

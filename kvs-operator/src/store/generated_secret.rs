@@ -4,14 +4,14 @@
 //! permission to change Secrets.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 use kvs_protocol::crypto;
 use kvs_protocol::digest::digest;
 use kvs_protocol::token_file::TokenFile;
 
-use super::observed::Observed;
+use super::secrets::Secrets;
 use super::validate::ValidStore;
 use crate::crd::ClaimRetention;
 use crate::error::Error;
@@ -98,10 +98,10 @@ fn origin_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
 }
 
 /// Gives the pods the list of a rotated token. While the Secret is unusable, they keep the key that they have.
-pub(super) fn follow_rotation(store: &mut ValidStore, observed: &Observed) {
-    let is_list = match &observed.secrets.token {
+pub(super) fn follow_rotation(store: &mut ValidStore, secrets: &Secrets, template: Option<&PodSpec>) {
+    let is_list = match &secrets.token {
         Some(Ok(token)) => token.is_list,
-        _ => observed.template().is_some_and(|pod| mounts_token_list(pod, &names::token_secret(&store.name))),
+        _ => template.is_some_and(|pod| mounts_token_list(pod, &names::token_secret(&store.name))),
     };
     if is_list
         && store.generates_token()

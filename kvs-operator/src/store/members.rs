@@ -18,10 +18,9 @@ use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 use kvs_resources::advice::SET_ASIDE;
 
-use super::build::server_image;
 use super::claim_marks::{CurrentClaims, is_former, is_single};
 use super::fallback::{new_revision, revision_of};
-use super::group::{self, member_list, recorded_pods, serves_alone};
+use super::group::{self, member_list, recorded_pods, server_of, serves_alone};
 use super::observed::Observed;
 use super::old_release;
 use super::restore::BootstrapSource;
@@ -110,7 +109,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
 fn is_changing_image(store: &ValidStore, observed: &Observed) -> bool {
     let (Some(image), Some(set)) = (&store.spec.image, &observed.stateful_set) else { return false };
     let is_outdated = |pod: &Pod| revision_of(pod) != new_revision(set);
-    server_image(set) != Some(image) || observed.pods.iter().any(is_outdated)
+    let live_image = observed.template().and_then(server_of).and_then(|server| server.image.as_ref());
+    live_image != Some(image) || observed.pods.iter().any(is_outdated)
 }
 
 /// Whether the data of a store is known to be that of one unreplicated server.
