@@ -4,7 +4,7 @@
 // adds a job for each, and prints `added` or `refused`. `PROGRAM work URL` prints `ready`, and for each attempt
 // `began NUMBER` and then `failed NUMBER` or `done NUMBER`. A job of the kind `scheduled` is due after 5 s, and a
 // `retried` one fails at the end of its first attempt. The program of dramatiq has only `plain` jobs, and prints only
-// `done`. The other programs read their settings from the examples of docs/job-queues.md.
+// `done`. The other programs read their settings from the examples of docs/job-queues.md and docs/rails.md.
 "use strict";
 
 const { spawn } = require("node:child_process");

@@ -53,7 +53,7 @@ Sidekiq.configure_server do |config|
 end
 
 role, ENV["STORE_URL"] = ARGV if $PROGRAM_NAME == __FILE__
-eval(File.read("#{__dir__}/../../../docs/job-queues.md", encoding: "UTF-8")[/^## Sidekiq$.*?^```ruby$(.*?)^```$/m, 1])
+eval(File.read("#{__dir__}/../../../docs/rails.md", encoding: "UTF-8")[/^## Sidekiq$.*?^```ruby$(.*?)^```$/m, 1])
 
 if $PROGRAM_NAME == __FILE__
   exec("sidekiq", "--require", File.expand_path(__FILE__), "--concurrency", "4") if role == "work"
