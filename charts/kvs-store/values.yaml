@@ -61,7 +61,7 @@ archive: {}
 cache: {}
 # Keys whose lengths are metrics: ["queue:default", db1=celery]. A change restarts the server.
 queues: []
-# Further queues whose popped jobs return, beside those of Sidekiq, Celery, RQ and Huey: ["jobs:*"]. [none] turns all off. A change restarts the server.
+# Further queues whose popped jobs return, beside those of the known libraries: ["jobs:*"]. [none] turns all off. A change restarts the server.
 redeliver: []
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals,
 # notifyKeyspaceEvents, shards,

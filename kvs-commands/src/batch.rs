@@ -25,15 +25,16 @@ use crate::command::{self, Command};
 use crate::credit::Taken;
 use crate::draft::Draft;
 use crate::encoding::{to_outcome, unwrap, wrap, write_value};
-use crate::holds::take;
+use crate::holds::{has_result, take};
 use crate::host::Host;
+use crate::label::Label;
 use crate::long_runs;
 use crate::lua::{Script, Scripts};
 
 use crate::depth::{DEPTH, Depth};
 use crate::named_keys::slotted_words;
 use crate::rights::Rights;
-use crate::row::ScriptName;
+use crate::row::{Flag, ScriptName};
 use crate::scope::Scope;
 use crate::table::scripts::mentioned_scripts;
 use crate::traffic::ScriptCalls;
@@ -180,6 +181,7 @@ impl Batch {
         let (steps, watched, version, rights) = wire::decode(json)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
+        let rights = Rights { job_keys: rights.limit_keys().then(|| Arc::clone(&scripts.job_keys)), ..rights };
         Ok(Self { rights, ..Self::new(steps.unwrap_or_default().into(), watched, version, scripts) })
     }
 
@@ -219,6 +221,12 @@ impl Batch {
             }
         }
         Ok(reply)
+    }
+
+    /// Whether each change of a key stores the result of a job.
+    fn stores_only_results(&self) -> bool {
+        let mut writes = self.commands().filter(|command| command.row.is_write() && !command.row.has(Flag::PubSub));
+        writes.all(|command| command.row.label == Label::Set && has_result(command.word(1)))
     }
 
     fn note_if_long(&self, ran: Duration) {
@@ -269,8 +277,8 @@ impl Program for Batch {
         }
         for command in self.commands() {
             keys.extend(command.keys());
-            if command.hold.is_some() {
-                keys.extend(take::further_keys(command).map(Cow::Owned));
+            if let Some(hold) = &command.hold {
+                take::add_further_keys(command, hold, &mut keys);
             }
         }
         Some(keys)
@@ -298,6 +306,9 @@ impl Program for Batch {
 
     fn set_attempt(&mut self, attempt: Attempt) {
         self.attempt = Some(attempt);
+        if let [Step::Command(command)] = &mut self.steps[..] {
+            command.cause = attempt.cause;
+        }
     }
 
     fn stamps(&self) -> Option<&[u64]> {
@@ -346,12 +357,16 @@ impl Program for Batch {
         draft.rights = &self.rights;
         draft.script_calls = script_calls.as_ref();
         let outcome = match (&self.watched, &self.steps[..]) {
-            (None, [Step::Command(command)]) if let Some((client, attempt)) = self.client.zip(self.attempt) => {
+            (None, [Step::Command(command)])
+                if let Some((client, attempt)) = self.client.zip(self.attempt)
+                    && command.row.is_write() =>
+            {
                 let this = Try { client, attempt, now: draft.now() };
                 blocking::try_in_turn(command, this, &mut draft, self.version)
             }
             (None, [Step::Command(command)]) => {
                 let result = command.run_naming_limits(&mut draft);
+                let result = result.or_else(|failure| blocking::wait_despite(failure, command, &mut draft));
                 take::finish(command, result, &mut draft, self.version)
             }
             (None, _) => wrap(Err(unknown_to_leader())),
@@ -359,6 +374,7 @@ impl Program for Batch {
         };
         // A late request runs again, and must use its credit only once.
         kvs_engine::deadline::check()?;
+        taken.has_stored_result.set(keys.needs_space() && self.stores_only_results());
         self.scripts.accounts.settle(self.client, &taken, keys);
         self.note_if_long(began.elapsed());
         Ok(outcome)

@@ -46,7 +46,7 @@ pub struct Command {
     /// Whether the leader runs the command, which [needs no round](Row::has_leader_form) on a single server.
     pub(crate) goes_to_leader: bool,
     /// Why a blocking command is tried.
-    cause: AttemptCause,
+    pub(crate) cause: AttemptCause,
     /// See [`crate::holds`].
     pub(crate) hold: Option<Box<Hold>>,
 }
@@ -149,7 +149,7 @@ impl Command {
 
     /// Checks the command, and the keys and channels that it names, against the rules of a token.
     pub(crate) fn check_rules(&self, rights: &Rights) -> std::result::Result<(), WireError> {
-        check_rules(self.row, self.sent_as, &self.words(), rights)
+        check_rules(self.row, self.sent_as, self.database, &self.words(), rights)
     }
 
     /// Whether the rules of a token still matter after [`check_rules`](Self::check_rules), because the command finds
@@ -196,10 +196,16 @@ impl Command {
         }
     }
 
-    /// Why the command is tried; `None` unless it waits for elements that only one client gets.
+    /// Why the command is tried; `None` unless it has waited, or may wait for elements that only one client gets.
     #[must_use]
     pub fn attempt_cause(&self) -> Option<AttemptCause> {
-        (self.row.is_write() && self.may_block()).then_some(self.cause)
+        (self.has_waited() || self.row.is_write() && self.may_block()).then_some(self.cause)
+    }
+
+    /// Whether this is a further try of a blocking command.
+    #[must_use]
+    pub fn has_waited(&self) -> bool {
+        self.cause != AttemptCause::Sent
     }
 
     /// The same command, for a further try.
@@ -328,7 +334,7 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
         draft.rights.scope.check(scope_of(row, caller.database, words))?;
     }
     if draft.rights.rules.is_some() {
-        check_rules(row, row.id, words, draft.rights)?;
+        check_rules(row, row.id, caller.database, words, draft.rights)?;
     }
     if let Some((shards, slots)) = draft.scripts.shards.get().zip(caller.slots.as_ref())
         && !slotted_words(row, words).into_iter().all(|key| slots.contains(&slot_of(key)))
@@ -391,12 +397,18 @@ fn scope_of(row: &Row, database: u8, words: &[&[u8]]) -> Scope {
 }
 
 /// The draft checks each key again. This check refuses a request before any part of it has run.
-fn check_rules(row: &Row, sent_as: CommandId, words: &[&[u8]], rights: &Rights) -> std::result::Result<(), WireError> {
+fn check_rules(
+    row: &Row,
+    sent_as: CommandId,
+    database: u8,
+    words: &[&[u8]],
+    rights: &Rights,
+) -> std::result::Result<(), WireError> {
     if !rights.permit_command(sent_as) {
         return Err(forbidden_command(table::name_of(sent_as)));
     }
     for key in named_keys::keys(row, words) {
-        rights.check_key(key)?;
+        rights.check_key(database, key)?;
     }
 
     let are_permitted = match row.channels {

@@ -46,6 +46,8 @@ pub(crate) struct Taken {
     /// It has removed an element that now only its client has.
     has_popped: Cell<bool>,
     has_deleted: Cell<bool>,
+    /// It stores only results of jobs. A job that was handed out must be able to do so.
+    pub(crate) has_stored_result: Cell<bool>,
     /// For a request with a hold: the members that `ZREM` has removed while they were the lowest.
     pub(crate) members: Option<RefCell<Vec<RemovedMember>>>,
 }
@@ -108,7 +110,7 @@ impl Accounts {
         // A clean-up deletes the jobs that it removes, and must work however full the disk is.
         if taken.has_popped.get() && !taken.has_deleted.get() {
             draft.grant(ReserveShare::Handout);
-        } else if has_removed || credit == Some(Credit::Worker) {
+        } else if has_removed || taken.has_stored_result.get() || credit == Some(Credit::Worker) {
             draft.grant(ReserveShare::All);
         } else if draft.needs_space() && credit == Some(Credit::Ordinary) {
             draft.grant(ReserveShare::Credit);

@@ -1,14 +1,18 @@
 //! Measures a queue of any type for the metrics, with a command that clients can't send.
 //!
-//! Invariant: a measurement visits no elements, so its time does not grow with the queue.
+//! Invariant: a measurement visits at most two elements, so its time does not grow with the queue.
+
+use std::time::Instant;
 
 use kvs_engine::collection::Stream;
 use kvs_engine::{Kind, Outcome};
 use serde::{Deserialize, Serialize};
 
-use crate::args::{Args, ONE_KEY};
+use crate::args::{Args, Key, ONE_KEY};
 use crate::draft::Draft;
 use crate::encoding::unwrap;
+use crate::holds::has_waiting_jobs;
+use crate::queue_ages::Backlog;
 use crate::row::{READ, Row, row};
 use crate::value::{Result, Value};
 
@@ -26,6 +30,9 @@ pub struct Depth {
     pub length: Option<u64>,
     /// The consumer groups of a stream.
     pub groups: Vec<GroupDepth>,
+    /// `None` if the key is missing, or has no jobs that wait for a worker.
+    #[serde(default)]
+    pub backlog: Option<Backlog>,
 }
 
 /// How much work waits for a consumer group.
@@ -49,31 +56,51 @@ impl Depth {
 
 /// `DEPTH key`. The reply is a status with a [`Depth`] in JSON.
 fn depth(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (key, mut groups) = (args.key(), Vec::new());
-    let length = match draft.kind(&key)? {
-        None => Some(0),
-        Some(Kind::String) => None,
-        Some(Kind::Hash) => Some(draft.hash(&key)?.len()),
-        Some(Kind::List) => Some(draft.list(&key)?.len()),
-        Some(Kind::Set) => Some(draft.set(&key)?.len()),
-        Some(Kind::SortedSet) => Some(draft.sorted_set(&key)?.len()),
-        Some(Kind::Stream) => {
-            let mut stream = draft.stream(&key)?;
-            groups = groups_of(&mut stream)?;
-            Some(stream.len())
-        }
+    let key = args.key();
+    let mut depth = match draft.kind(&key)? {
+        None => Depth { length: Some(0), ..Depth::default() },
+        Some(Kind::String) => Depth::default(),
+        Some(Kind::Hash) => Depth { length: Some(draft.hash(&key)?.len()), ..Depth::default() },
+        Some(Kind::Set) => Depth { length: Some(draft.set(&key)?.len()), ..Depth::default() },
+        Some(kind @ (Kind::List | Kind::SortedSet)) => of_sequence(draft, &key, kind)?,
+        Some(Kind::Stream) => of_stream(&mut draft.stream(&key)?)?,
     };
-    Ok(Value::Status(serde_json::to_string(&Depth { length, groups }).expect("numbers have a JSON form").into()))
+
+    if let Some(backlog) = &mut depth.backlog {
+        draft.scripts.queue_ages.add_times(key.stored(), backlog, Instant::now());
+    }
+    Ok(Value::Status(serde_json::to_string(&depth).expect("numbers have a JSON form").into()))
 }
 
-fn groups_of(stream: &mut Stream) -> Result<Vec<GroupDepth>> {
-    if stream.groups().len()? > MAX_GROUPS {
-        return Ok(Vec::new());
+fn of_sequence(draft: &mut Draft, key: &Key, kind: Kind) -> Result<Depth> {
+    let length = if kind == Kind::List { draft.list(key)?.len() } else { draft.sorted_set(key)?.len() };
+    if !has_waiting_jobs(key.name(), kind) {
+        return Ok(Depth { length: Some(length), ..Depth::default() });
     }
-    let groups = stream.groups().all()?.into_iter().filter(|(name, _)| name.len() <= MAX_GROUP_NAME_BYTES);
-    let depths = groups.map(|(name, group)| {
+
+    let mut ends = Vec::new();
+    for ranks in [0..1, length - 1..length] {
+        match kind {
+            Kind::List => ends.extend(draft.list(key)?.range(ranks)?),
+            _ => ends.extend(draft.sorted_set(key)?.range(ranks)?.into_iter().map(|(member, _)| member)),
+        }
+    }
+    let backlog = Backlog::new(Some((draft.version(key)?, length)), ends);
+    Ok(Depth { length: Some(length), groups: Vec::new(), backlog: Some(backlog) })
+}
+
+fn of_stream(stream: &mut Stream) -> Result<Depth> {
+    let (mut groups, mut fronts) = (Vec::new(), Vec::new());
+    let all = if stream.groups().len()? > MAX_GROUPS { Vec::new() } else { stream.groups().all()? };
+    for (name, group) in all.into_iter().filter(|(name, _)| name.len() <= MAX_GROUP_NAME_BYTES) {
         let pending = stream.groups().count_pending(&name, None)?;
-        Ok(GroupDepth { name, pending, lag: stream.len() - stream.count_below(group.last_id, true)? })
-    });
-    depths.collect()
+        let lag = stream.len() - stream.count_below(group.last_id, true)?;
+        if lag > 0 {
+            fronts.push((name.clone(), group.last_id));
+        }
+        groups.push(GroupDepth { name, pending, lag });
+    }
+
+    let backlog = (!groups.is_empty()).then(|| Backlog::new(None, fronts));
+    Ok(Depth { length: Some(stream.len()), groups, backlog })
 }

@@ -64,7 +64,9 @@ impl<'a, 's> Draft<'a, 's> {
     /// The stored form of a key, if the client may use the key.
     #[inline]
     fn permitted<'k>(&self, key: &'k Key) -> Result<&'k [u8]> {
-        self.rights.check_key(key.name())?;
+        if self.rights.limit_keys() {
+            self.rights.check_key(split(key.stored()).0, key.name())?;
+        }
         Ok(key.stored())
     }
 
@@ -195,7 +197,9 @@ impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn visit_names(&mut self, database: u8, mut visit: impl FnMut(&[u8])) -> Result<()> {
         let rights = self.rights;
         Ok(self.keys.visit_keys(database, &mut |stored| match split(stored) {
-            (found, name) if found == database && !is_internal(stored) && rights.permit_key(name) => visit(name),
+            (found, name) if found == database && !is_internal(stored) && rights.permit_key(database, name) => {
+                visit(name)
+            }
             _ => {}
         })?)
     }
@@ -225,7 +229,7 @@ impl<'a, 's> Draft<'a, 's> {
     /// The names in one page of a database, and the next cursor; `None` if the engine has no such pages.
     pub(crate) fn page_of_names(&mut self, database: u8, cursor: u64, count: usize) -> Result<Option<KeyPage>> {
         let Some((keys, next)) = self.keys.page_of_keys(database, cursor, count)? else { return Ok(None) };
-        let names = keys.iter().map(|stored| split(stored).1).filter(|name| self.rights.permit_key(name));
+        let names = keys.iter().map(|stored| split(stored).1).filter(|name| self.rights.permit_key(database, name));
         Ok(Some((names.map(<[u8]>::to_vec).collect(), next)))
     }
 

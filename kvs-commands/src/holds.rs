@@ -7,9 +7,14 @@
 
 mod layout;
 mod libraries;
+mod popped;
+mod record;
 pub(crate) mod sweep;
 pub(crate) mod take;
 
 pub use layout::{Owner, Queue, Receipt};
-pub use libraries::{close_confirms, usual_name};
+pub(crate) use libraries::has_result;
+pub use libraries::{has_waiting_jobs, usual_name};
+pub use popped::{Evidence, Popped};
+pub use record::Record;
 pub use sweep::{Fate, Holds, Page};

@@ -41,6 +41,8 @@ pub(crate) use self::callees::{Callee, Callees};
 pub(crate) use self::script::Script;
 use self::state::State;
 use crate::credit::Accounts;
+use crate::job_keys::JobKeys;
+use crate::queue_ages::QueueAges;
 use crate::report::Reporter;
 use crate::shards::Shards;
 use crate::turns::Turns;
@@ -60,6 +62,10 @@ pub struct Scripts {
     pub(crate) accounts: Accounts,
     pub(crate) turns: Turns,
     pub(crate) callees: Callees,
+    /// The keys in which the store keeps jobs.
+    pub job_keys: Arc<JobKeys>,
+    /// How long the jobs of the measured queues have waited.
+    pub queue_ages: QueueAges,
     /// The requests that have run for long.
     pub long_runs: crate::long_runs::LongRuns,
 }
@@ -104,6 +110,8 @@ impl Scripts {
             accounts: Accounts::default(),
             turns: Turns::default(),
             callees: Callees::default(),
+            job_keys: Arc::default(),
+            queue_ages: QueueAges::default(),
             long_runs: Default::default(),
         }
     }

@@ -2,15 +2,16 @@
 //!
 //! Invariants:
 //! * an error names only permitted keys and channels, so it reveals nothing about the others;
-//! * the rights of a queue include the keys of its held and abandoned jobs. No rule permits their index.
+//! * the rights of a queue include the [keys of its held and abandoned jobs](JobKeys). No rule permits their index.
 
 use std::sync::Arc;
 
-use kvs_protocol::queues::{HOLD_INDEX, queue_of_abandoned, queue_of_held};
+use kvs_protocol::queues::HOLD_INDEX;
 use kvs_protocol::refusal::Refusal;
 use kvs_protocol::rules::{Names, RuleFields};
 use kvs_protocol::{ErrorCode, WireError};
 
+use crate::job_keys::JobKeys;
 use crate::scope::Scope;
 use crate::statistics::CommandId;
 
@@ -36,6 +37,8 @@ pub struct Rights {
     pub scope: Scope,
     /// `None` if the token has no rules.
     pub rules: Option<Arc<Rules>>,
+    /// The keys that follow the rules for their queue. Without them, no key does.
+    pub job_keys: Option<Arc<JobKeys>>,
 }
 
 /// The rights of a token without limits, and of the server itself.
@@ -45,7 +48,7 @@ impl Rights {
     /// The rights of a token without rules.
     #[must_use]
     pub const fn of(scope: Scope) -> Self {
-        Self { scope, rules: None }
+        Self { scope, rules: None, job_keys: None }
     }
 
     /// Whether these rights certainly include all of the others.
@@ -62,14 +65,19 @@ impl Rights {
     /// Whether the client may use a key, in a database that it may use.
     #[inline]
     #[must_use]
-    pub fn permit_key(&self, name: &[u8]) -> bool {
-        self.keys().is_none_or(|keys| has_key(keys, name))
+    pub fn permit_key(&self, database: u8, name: &[u8]) -> bool {
+        self.keys().is_none_or(|keys| self.has_key(keys, database, name))
+    }
+
+    fn has_key(&self, permitted: &Names, database: u8, name: &[u8]) -> bool {
+        let is_listed = |name| name != HOLD_INDEX && permitted.has(name);
+        is_listed(name) || self.job_keys.as_ref().and_then(|keys| keys.queue_of(database, name)).is_some_and(is_listed)
     }
 
     /// Like [`permit_key`](Self::permit_key), and checks the database too.
     #[must_use]
     pub fn permit_key_in(&self, database: u8, name: &[u8]) -> bool {
-        self.scope.covers(Scope::database(database)) && self.permit_key(name)
+        self.scope.covers(Scope::database(database)) && self.permit_key(database, name)
     }
 
     /// Whether a prefix lies within a permitted one.
@@ -82,7 +90,7 @@ impl Rights {
     pub(crate) fn permit_channel(&self, name: &[u8]) -> bool {
         let Some(rules) = &self.rules else { return true };
         let is_listed = rules.channels.as_ref().is_none_or(|channels| channels.has(name));
-        is_listed && key_of_channel(name).is_none_or(|key| self.permit_key(key))
+        is_listed && key_of_channel(name).is_none_or(|(database, key)| self.permit_key(database, key))
     }
 
     /// Whether each channel that a pattern matches is among the permitted ones.
@@ -97,8 +105,8 @@ impl Rights {
 
     /// Like [`permit_key`](Self::permit_key), with an error for the client.
     #[inline]
-    pub(crate) fn check_key(&self, name: &[u8]) -> Result<(), WireError> {
-        if self.permit_key(name) { Ok(()) } else { Err(self.forbidden_key()) }
+    pub(crate) fn check_key(&self, database: u8, name: &[u8]) -> Result<(), WireError> {
+        if self.permit_key(database, name) { Ok(()) } else { Err(self.forbidden_key()) }
     }
 
     /// Refuses a prefix that no permitted key can have, because an empty result would hide a wrong token.
@@ -124,14 +132,11 @@ impl Rights {
     }
 }
 
-fn has_key(permitted: &Names, name: &[u8]) -> bool {
-    let mut names = std::iter::successors(Some(name), |name| queue_of_held(name).or_else(|| queue_of_abandoned(name)));
-    names.any(|name| name != HOLD_INDEX && permitted.has(name))
-}
-
-/// The key in a name such as `__keyspace@0__:cart:17`.
-fn key_of_channel(name: &[u8]) -> Option<&[u8]> {
-    name.strip_prefix(b"__keyspace@")?.splitn(2, |byte| *byte == b':').nth(1)
+/// The database and the key in a name such as `__keyspace@0__:cart:17`.
+fn key_of_channel(name: &[u8]) -> Option<(u8, &[u8])> {
+    let mut parts = name.strip_prefix(b"__keyspace@")?.splitn(2, |byte| *byte == b':');
+    let database = str::from_utf8(parts.next()?).ok().and_then(|text| text.strip_suffix("__")?.parse().ok());
+    Some((database.unwrap_or(0), parts.next()?))
 }
 
 /// The error for a command that is taken away.

@@ -126,12 +126,13 @@ pub(crate) enum ScriptName {
     Function,
 }
 
-/// What a command does with a list whose jobs are [held](crate::holds).
+/// What a command does with a queue whose jobs are [held](crate::holds).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum QueueUse {
     Push,
     PopLeft,
     PopRight,
+    PopLowest,
 }
 
 /// When a command that stores strings gives them an expiry.

@@ -603,6 +603,22 @@ KvsJobsAbandoned:
   at: 13m
   series:
     'kvs_queue_abandoned_jobs{S,db="0",key="queue:*"}': 1x10 0x10
+KvsJobsWaiting:
+- what: the workers stop, and the backlog stays flat
+  at: 8m
+  fires: {db: '0', key: 'queue:*', kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_oldest_job_age_seconds{S,db="0",key="queue:*"}': 0+60x20
+- what: the leader changes meanwhile
+  at: 10m
+  fires: {db: '0', key: 'queue:*', kvsstore: orders, namespace: shop}
+  series:
+    'kvs_queue_oldest_job_age_seconds{S,db="0",key="queue:*"}': 0+60x6 stale
+    'kvs_queue_oldest_job_age_seconds{namespace="shop",kvsstore="orders",pod="orders-1",db="0",key="queue:*"}': _x8 480+60x10
+- what: a worker takes a job every four minutes
+  at: 9m
+  series:
+    'kvs_queue_oldest_job_age_seconds{S,db="0",key="queue:*"}': 0+60x4 0+60x4 0+60x4
 KvsQueueGrowing:
 - what: the workers stop
   at: 52m

@@ -99,9 +99,9 @@ pub struct Volume {
     pub available_bytes: u64,
 }
 
-/// A key that the setting `queues` names.
+/// A key that the setting `queues` names, or all other queues with one name, such as `queue:*`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Queue {
     /// The number of its database.
     pub database: u8,
@@ -112,6 +112,9 @@ pub struct Queue {
     /// For a stream with consumer groups, the entries that the slowest group has not received.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undelivered: Option<u64>,
+    /// How long its oldest job has waited at least; `None` if its elements don't wait for a worker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_job_age_seconds: Option<u64>,
 }
 
 /// A key or a prefix whose popped jobs are held.

@@ -243,7 +243,7 @@ pub struct KvsStoreSpec {
     pub queues: Option<Vec<String>>,
 
     /// Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
-    /// prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
+    /// prefix. With at most one shard, the jobs of the known libraries return by default; the item none turns that off.
     /// A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(

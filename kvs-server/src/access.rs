@@ -16,10 +16,10 @@ mod grant;
 mod mentions;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
-use kvs_commands::{CommandId, Request, Rights, Rules, Scope};
+use kvs_commands::{CommandId, JobKeys, Request, Rights, Rules, Scope};
 use kvs_protocol::names::Role;
 use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, Token, Verb, WireError};
@@ -47,6 +47,8 @@ pub(crate) struct Access {
     generation: AtomicU64,
     /// When a client was last refused for a missing or wrong token.
     last_refusal: Mutex<Option<Instant>>,
+    /// This is set when the store is open.
+    job_keys: OnceLock<Arc<JobKeys>>,
     metrics: Arc<Metrics>,
     /// The runtime that sends the delayed response to a failed authentication attempt.
     runtime: Handle,
@@ -60,9 +62,20 @@ impl Access {
             credentials: RwLock::new(credentials.unwrap_or_default()),
             generation: AtomicU64::new(1),
             last_refusal: Mutex::default(),
+            job_keys: OnceLock::new(),
             metrics,
             runtime,
         })
+    }
+
+    /// Lets the keys of held and abandoned jobs follow the rules for their queue.
+    pub(crate) fn set_job_keys(&self, job_keys: Arc<JobKeys>) {
+        self.job_keys.get_or_init(|| job_keys);
+    }
+
+    #[inline]
+    fn rights_of(&self, scope: Scope, rules: Option<Arc<Rules>>) -> Rights {
+        Rights { scope, job_keys: rules.as_ref().and_then(|_| self.job_keys.get().cloned()), rules }
     }
 
     /// The time since a client was last refused for a missing or wrong token.
@@ -200,7 +213,7 @@ impl Session {
             return Rights::of(Scope::ALL);
         }
         let (grant, rules) = self.grant_with_rules();
-        Rights { scope: grant.map_or(Scope::NOTHING, |grant| grant.scope), rules }
+        self.access.rights_of(grant.map_or(Scope::NOTHING, |grant| grant.scope), rules)
     }
 
     /// Changes whenever the server gets other tokens.
@@ -236,7 +249,7 @@ impl Session {
         };
         check_grant(grant, request.role(), || request.scope(), || name_in_errors(request))?;
 
-        let rights = Rights { scope: grant.scope, rules };
+        let rights = self.access.rights_of(grant.scope, rules);
         if rights.rules.is_some() {
             request.check_rules(sent_as, &rights)?;
         }

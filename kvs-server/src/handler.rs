@@ -103,7 +103,7 @@ enum Next {
     Reply(Reply),
     /// The engine answers it.
     Submit(Submission),
-    /// The command has asked other members, and replies by itself.
+    /// The command has asked other members or has joined a burst, and gets its reply from there.
     Deferred,
     /// It waits for a flush.
     Postpone(Box<Postponed>),
@@ -522,11 +522,14 @@ impl Handler {
             waiting.waiters.expect_push(&request);
         }
         let mut watch = None;
-        let mut attempt = None;
+        let (mut attempt, mut seat) = (None, None);
         let batch = match request {
             Request::Command(command) if command.needs_draft() => {
                 watch = command.asks_for_versions().then(|| command.clone());
                 attempt = command.attempt_cause().and_then(|cause| self.attempt(cause));
+                if command.has_waited() {
+                    seat = waiting.waiters.take_seat(client.number);
+                }
                 Batch::of_command(command, client.version(), scripts())
             }
             Request::Transaction(commands) => match responses.watched.take() {
@@ -555,7 +558,11 @@ impl Handler {
             None => responses.completion(number),
         };
         let (work, completion) = (Work::Program(batch), completion.expecting(expected_bytes));
-        Next::Submit(Submission { work, completion, has_open_reply })
+        let submission = Submission { work, completion, has_open_reply };
+        match seat {
+            Some(seat) => seat.fill(submission.into()).map_or(Next::Deferred, |late| Next::Submit(late.into())),
+            None => Next::Submit(submission),
+        }
     }
 
     /// Makes a batch the program of a client.

@@ -2,11 +2,13 @@
 //! clients of a member that has lost its group or is sealed. Also measures the queues, ends the holds of jobs, records
 //! events, ends old records of watches, and deletes the data that a restore has replaced.
 
+pub(crate) mod bursts;
 pub(crate) mod confirmations;
 mod events;
 mod flushes;
 mod hold_ages;
 mod hold_index;
+mod queue_search;
 mod queues;
 mod removals;
 mod returns;
@@ -33,6 +35,7 @@ const MEMORY_LIMIT_CHECK_SECONDS: u32 = 10;
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir: PathBuf, queues: Queues) {
     tokio::join!(
         queues::run(&shared, store.clone(), queues),
+        queue_search::run(&shared, store.clone()),
         events::run(shared.handler.server_info(), store.clone()),
         flushes::run(&shared, store.clone()),
         removals::run(&shared, store.clone()),

@@ -20,7 +20,7 @@ mod tls;
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
-use kvs_commands::{Depth, GroupDepth};
+use kvs_commands::GroupDepth;
 use kvs_engine::LogThrottle;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
@@ -35,6 +35,7 @@ use engine::EngineMetrics;
 use holds::HoldMetrics;
 use pool::PoolMetrics;
 use queues::QueueMetrics;
+pub(crate) use queues::QueueRow;
 use registry::Builder;
 
 pub(crate) use figures::Figures;
@@ -85,7 +86,8 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
         ..Figures::default()
     };
     let metrics = Metrics::new(labels, 1);
-    metrics.queues.set(vec![(0, String::new(), Depth { length: Some(0), groups: vec![GroupDepth::default()] })], true);
+    let queue = QueueRow { length: Some(0), waited: Some(Default::default()), groups: vec![GroupDepth::default()] };
+    metrics.queues.set([((0, String::new()), queue)].into(), true);
     metrics.holds.set_names([(0, String::new())].into());
     metrics.holds.set(&[], true);
     let text = metrics.text(&figures, &Health::default());

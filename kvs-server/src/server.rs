@@ -250,6 +250,7 @@ impl Server {
         let queues = queues::parse(self.settings.queues.as_ref()).map_err(ServerError::Configuration)?;
         let redelivered = self.settings.redelivered()?;
         let shared = self.share(&store, &opened)?;
+        shared.handler.waiting().changed_queues.set_names(redelivered.clone());
         self.enable_holds(&shared, redelivered);
         // The reference is weak, so that the store can be closed.
         let committer = Arc::downgrade(&shared);
@@ -264,6 +265,7 @@ impl Server {
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         runtime.spawn(Arc::clone(&shared).run_leftovers());
         runtime.spawn(housekeeping::confirmations::run(Arc::clone(&shared)));
+        runtime.spawn(housekeeping::bursts::run(Arc::clone(&shared)));
         if let Some(shard) = shard {
             runtime.spawn(shards::follow(Arc::clone(&shared), shard.status.clone()));
             reloader.shard.get_or_init(|| shard);
@@ -356,12 +358,17 @@ impl Server {
         if std::env::var_os(kvs_objects::selection::VARIABLE).is_some() {
             return;
         }
-        let has_shards = shared.handler.server_info().shards.is_some();
-        let holds_by_default = !has_shards && queues::keeps_default_holds(self.settings.redeliver.as_ref());
+        let shards = shared.handler.server_info().shards.clone();
+        let holds_by_default = queues::keeps_default_holds(self.settings.redeliver.as_ref());
         let address = self.settings.replication.as_ref().map(|group| &group.own[..]);
 
         shared.metrics.holds.set_names(names.clone());
-        shared.redelivery.get_or_init(|| Arc::new(Redelivery::new(holds_by_default, names, address)));
+        let redelivery = Arc::new(Redelivery::new(holds_by_default, names, shards, address));
+        shared.redelivery.get_or_init(|| Arc::clone(&redelivery));
+
+        let job_keys = Arc::clone(&shared.handler.scripts().job_keys);
+        job_keys.set_queues(move |database, key| redelivery.is_queue(database, key));
+        self.checks.access.set_job_keys(job_keys);
     }
 
     /// Starts to watch the data directory, and gives the admin port access to the open store.

@@ -4,6 +4,8 @@
 //! Invariant: the threads that commit only mark and wake a connection. The connection's own task does the rest.
 
 pub(crate) mod arrivals;
+pub(crate) mod bursts;
+pub(crate) mod changed_queues;
 pub(crate) mod monitor;
 pub(crate) mod waiters;
 pub(crate) mod watcher;
@@ -22,6 +24,7 @@ use prometheus::IntCounter;
 use tokio::sync::{Notify, watch};
 
 use arrivals::Arrivals;
+use changed_queues::ChangedQueues;
 use waiters::Waiters;
 use written_holds::WrittenHolds;
 
@@ -34,6 +37,7 @@ pub(crate) struct Waiting {
     pub(crate) channels: Arc<Channels>,
     pub(crate) arrivals: Arc<Arrivals>,
     pub(crate) written_holds: WrittenHolds,
+    pub(crate) changed_queues: ChangedQueues,
     /// The connections that use RESP, about which other members ask through the feed.
     pub(crate) clients: Arc<Clients>,
     /// Signals that a flush has begun or ended.
@@ -75,6 +79,7 @@ impl Waiting {
             channels,
             arrivals,
             written_holds: WrittenHolds::default(),
+            changed_queues: ChangedQueues::default(),
             clients,
             flush_changed: Notify::new(),
             answer_other,
@@ -108,6 +113,11 @@ impl Waiting {
             tracking_clients: self.channels.tracking_clients(),
             channels: self.channels.figures(),
         }
+    }
+
+    /// How often a copy has replaced the data of this member.
+    pub(crate) fn copies(&self) -> u64 {
+        self.copies.load(Ordering::SeqCst)
     }
 
     /// Acts on a message about removed keys.
@@ -151,7 +161,11 @@ impl Listener for Waiting {
             let Event::Change { key, held, .. } = event else { continue };
             let kind = held.as_ref().map(Held::client_kind);
             match kind {
-                Some(kind @ (Kind::List | Kind::SortedSet | Kind::Stream)) => self.waiters.wake(key, kind),
+                Some(kind @ (Kind::List | Kind::SortedSet)) => {
+                    self.waiters.wake(key, kind);
+                    self.changed_queues.record(key, kind);
+                }
+                Some(Kind::Stream) => self.waiters.wake(key, Kind::Stream),
                 Some(Kind::Hash) => self.written_holds.record(key),
                 _ => {}
             }

@@ -166,6 +166,7 @@ test("a follower shows a queue, a flush, and a command that undoes the flush", a
   const take = `EVAL "redis.call('ZREM', KEYS[1], 'secret-job') return 'secret-job'" 1 due-secret\n`;
   servers.run(watched, `SELECT 2\nZADD due-secret 1 secret-job\n${take}`);
   await shows("Queues", "protectedpopsheldreturnedabandoneddb2=due*1100");
+  await shows("Queues", /mail200.*≥ \d+ s/);
   await check("queues");
 
   servers.run(leader, "FLUSHDB\n");

@@ -1168,7 +1168,7 @@ spec:
               redeliver:
                 description: |-
                   Further queues whose popped jobs return unless they reach a worker, written as in `queues`. A trailing * names a
-                  prefix. Without shards, the jobs of Sidekiq, Celery, RQ and Huey return by default; the item none turns that off.
+                  prefix. With at most one shard, the jobs of the known libraries return by default; the item none turns that off.
                   A change restarts the server.
                 items:
                   maxLength: 256

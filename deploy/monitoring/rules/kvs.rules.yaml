@@ -390,6 +390,15 @@ groups:
       description: A client of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.
       runbook_url: docs/runbooks.md#kvsflushed
       summary: A client has flushed keys.
+  - alert: KvsJobsWaiting
+    expr: max by (cluster, namespace, kvsstore, db, key) (kvs_queue_oldest_job_age_seconds) > 300
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      description: For more than 5 minutes, no worker has taken a job from {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }}.
+      runbook_url: docs/runbooks.md#kvsjobswaiting
+      summary: Jobs wait, and no worker takes them.
   - alert: KvsQueueGrowing
     expr: min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_length[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_length[5m] offset 15m)) unless on (cluster, namespace, kvsstore, db, key) kvs_queue_group_lag_entries or min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_group_lag_entries[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_group_lag_entries[5m] offset 15m)) or min by (cluster, namespace, kvsstore, db, key, group) (min_over_time(kvs_queue_group_pending_entries[5m])) > max by (cluster, namespace, kvsstore, db, key, group) (max_over_time(kvs_queue_group_pending_entries[5m] offset 15m))
     for: 25m

@@ -1,10 +1,11 @@
-//! Runs one try of a blocking command whose client [takes turns](crate::turns) with those of other members.
+//! Runs one try of a blocking command. In a group, its client [takes turns](crate::turns) with those of other members.
 
 use kvs_engine::Outcome;
 use kvs_engine::database::stored_key;
 use kvs_protocol::resp::Version;
 
 use crate::command::Command;
+use crate::credit::JobStep;
 use crate::draft::Draft;
 use crate::encoding::to_outcome;
 use crate::holds::take;
@@ -46,7 +47,7 @@ pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, versi
         Some(Rehearsal { changed, blocked: None }) => turns.dissolve(&lines_of(&changed)),
         None => {}
     }
-    let result = command.run_naming_limits(draft);
+    let result = command.run_naming_limits(draft).or_else(|failure| wait_despite(failure, command, draft));
     let wait = match &result {
         Ok(Value::Blocked(blocked)) => Some((lines_of(&blocked.keys), blocked.timeout)),
         _ => None,
@@ -59,6 +60,29 @@ pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, versi
         None => turns.leave(this, &sources),
     }
     outcome
+}
+
+/// Lets a client wait on if its try has failed only because another client has given a key another type. As in Redis, a
+/// consumer of a group gets the error, and so does a client for which one of the keys has elements.
+pub(super) fn wait_despite(failure: Failure, command: &Command, draft: &mut Draft) -> Result<Value> {
+    if !command.has_waited() || !failure.text.starts_with("WRONGTYPE ") || command.consumer_group().is_some() {
+        return Err(failure);
+    }
+    let words = command.words();
+    let mut sources = named_keys::find(command.row, &words).unwrap_or_default();
+    // The second key of a move is its destination.
+    if command.row.is_write() && command.row.access.job_step == Some(JobStep::Fetch) {
+        sources.truncate(1);
+    }
+
+    for name in &sources {
+        if draft.kind_of(command.database, name)? == Some(command.awaited_kind()) {
+            return Err(failure);
+        }
+    }
+    // The client's member has the timeout and its reply from the first try.
+    let keys = sources.iter().map(|name| stored_key(command.database, name).into_owned()).collect();
+    Ok(Blocked { keys, timeout: None, otherwise: Value::NilArray, retry_with: None, wakes_all: false }.into())
 }
 
 /// Runs the command until it finds nothing, and undoes that. `None` if it finds nothing at once, or fails.

@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::layout::{INDEX, Place, Queue, Receipt};
+use super::record::Record;
 use crate::args::{Args, Key, Keys, NO_KEY};
 use crate::draft::Draft;
 use crate::encoding::unwrap;
@@ -49,7 +50,7 @@ pub struct Holds {
 /// What has become of a job that was due to return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fate {
-    /// Its hold had ended meanwhile.
+    /// Its hold had ended meanwhile, or its worker has recorded it.
     Confirmed,
     /// It is in its queue again.
     Returned,
@@ -81,6 +82,13 @@ impl Holds {
     /// One receipt for each listed hold.
     pub fn receipts(&self) -> impl Iterator<Item = Receipt> {
         self.fields.iter().map(|field| Receipt { queue: self.queue.clone(), field: field.clone() })
+    }
+
+    /// The keys in which the store keeps jobs of the queue. A hash with other fields belongs to a client.
+    pub fn used_keys(&self) -> impl Iterator<Item = Vec<u8>> {
+        let has_only_holds = self.held > 0 && self.fields.len() as u64 == self.held.min(HOLDS_OF_QUEUE);
+        let has_abandoned = self.abandoned > 0 && self.returned > 0;
+        has_only_holds.then(|| self.queue.held()).into_iter().chain(has_abandoned.then(|| self.queue.abandoned()))
     }
 
     /// Whether the index no longer needs the queue.
@@ -128,6 +136,11 @@ fn return_hold(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut held = draft.hash(&args.computed_key(&queue.held())?)?;
     let Some(job) = held.get(field)? else { return Ok(to_reply(&Fate::Confirmed)) };
     held.remove(field)?;
+    if let Some(record) = Record::of(&queue.name, &job)
+        && record.has_left_queue(queue.database, draft)?
+    {
+        return Ok(to_reply(&Fate::Confirmed));
+    }
 
     let key = args.computed_key(&queue.name)?;
     let former_kind = if matches!(place, Place::Score(_)) { Kind::SortedSet } else { Kind::List };

@@ -1,11 +1,13 @@
-//! Holds the job that a command has taken: the element of `BLPOP` or `BRPOP`, or that of a script that *fetches*. Such a
+//! Holds the job that a command has taken: the single element of a pop, or that of a script that *fetches*. Such a
 //! script declares one key, removes the lowest member of that key with `ZREM`, and makes this member its whole reply.
 //! The receipt travels to the client's member beside the reply.
 
+use std::borrow::Cow;
+
 use kvs_engine::database::{split, stored_key};
-use kvs_engine::{Hold, Outcome};
+use kvs_engine::{Hold, Kind, Outcome};
+use kvs_protocol::queues::held_key;
 use kvs_protocol::resp::Version;
-use kvs_protocol::resp::write::{write_array, write_bulk};
 
 use super::layout::{INDEX, Place, Queue, Receipt};
 use super::libraries;
@@ -18,14 +20,23 @@ use crate::row::QueueUse;
 use crate::value::{Result, Value};
 
 impl Command {
-    /// Whether the command is a blocking pop, or a script that may fetch.
+    /// Whether the command pops one element, or is a script that may fetch.
     #[inline]
     #[must_use]
     pub fn may_take_job(&self) -> bool {
-        if self.row.runs_script() {
-            return self.row.is_write() && self.key_positions().count() == 1;
+        match self.row.queue_use {
+            None => self.row.runs_script() && self.row.is_write() && self.key_positions().count() == 1,
+            Some(QueueUse::Push) => false,
+            Some(_) if self.may_block() => true,
+            Some(QueueUse::PopLowest) => matches!(self.words()[..], [_, _] | [_, _, b"1"]),
+            Some(QueueUse::PopLeft | QueueUse::PopRight) => self.words().len() == 2,
         }
-        matches!(self.row.queue_use, Some(QueueUse::PopLeft | QueueUse::PopRight))
+    }
+
+    /// Whether the command is a pop, and not a script.
+    #[must_use]
+    pub fn is_pop(&self) -> bool {
+        self.row.queue_use.is_some_and(|queue_use| queue_use != QueueUse::Push)
     }
 
     /// Asks for a hold of the job that the command [may take](Self::may_take_job), if it comes from a key that
@@ -37,14 +48,19 @@ impl Command {
         id: impl FnOnce() -> u64,
     ) -> bool {
         debug_assert!(self.may_take_job(), "other commands get no hold");
-        let mut queues: Vec<_> = self.key_positions().filter(|at| is_named(self.database, self.word(*at))).collect();
+        let is_named =
+            |at: &usize| is_named(self.database, self.word(*at)) && libraries::fits_name(self, self.word(*at));
+        let mut queues: Vec<_> = self.key_positions().filter(is_named).collect();
         if holds_by_default {
-            queues.extend(libraries::queues(self));
+            libraries::add_queues(self, &mut queues);
             queues.sort_unstable();
             queues.dedup();
         }
+        queues.retain(|at| !libraries::has_tokens(self.word(*at)));
 
-        self.hold = (!queues.is_empty()).then(|| Box::new(Hold { id: id(), queues }));
+        let is_open = |at| queues.binary_search(&at).is_err() && may_recognize(self, self.word(at));
+        let recognizes = holds_by_default && self.key_positions().any(is_open);
+        self.hold = (recognizes || !queues.is_empty()).then(|| Box::new(Hold { id: id(), queues, recognizes }));
         self.hold.is_some()
     }
 
@@ -56,14 +72,12 @@ impl Command {
         command
     }
 
-    /// Whether the encoded reply of a pop has a job for which a hold was asked.
-    pub fn has_popped_from_queue(&self, reply: &[u8]) -> bool {
-        queues(self).any(|queue| {
-            let mut start = Vec::new();
-            write_array(&mut start, 2);
-            write_bulk(&mut start, &queue.name);
-            reply.starts_with(&start)
-        })
+    /// Whether a hold was asked for each element of this key.
+    pub(super) fn holds_all_of(&self, key: &[u8]) -> bool {
+        let is_asked = |hold: &Hold, position| hold.queues.binary_search(&position).is_ok();
+        self.hold
+            .as_deref()
+            .is_some_and(|hold| self.key_positions().any(|at| self.word(at) == key && is_asked(hold, at)))
     }
 }
 
@@ -86,33 +100,69 @@ impl Receipt {
     }
 }
 
-/// The stored keys that a command's hold may change.
-pub(crate) fn further_keys(command: &Command) -> impl Iterator<Item = Vec<u8>> {
-    let names = queues(command).map(|queue| queue.held()).chain(command.hold.iter().map(|_| INDEX.to_vec()));
-    names.map(|name| stored_key(command.database, &name).into_owned())
+fn may_recognize(command: &Command, key: &[u8]) -> bool {
+    libraries::may_take_unusual_job(command, key) && !libraries::has_tokens(key)
+}
+
+/// Adds the stored keys that a command's hold may read or change.
+pub(crate) fn add_further_keys(command: &Command, hold: &Hold, keys: &mut Vec<Cow<'_, [u8]>>) {
+    let stored = |name: Vec<u8>| match stored_key(command.database, &name) {
+        Cow::Borrowed(_) => Cow::Owned(name),
+        Cow::Owned(key) => Cow::Owned(key),
+    };
+    keys.push(stored_key(command.database, INDEX));
+    for position in command.key_positions() {
+        let key = command.word(position);
+        keys.push(stored(held_key(key)));
+        if hold.queues.binary_search(&position).is_err() {
+            keys.extend(libraries::worker_sets(command, key).map(stored));
+        }
+    }
 }
 
 /// The outcome of a command that has run. If it has taken a job, holds that job first.
 pub(crate) fn finish(command: &Command, result: Result<Value>, draft: &mut Draft, version: Version) -> Outcome {
-    let (Some(Hold { id, .. }), Ok(reply)) = (command.hold.as_deref(), &result) else {
-        return to_outcome(result, version);
-    };
+    let (Some(hold), Ok(reply)) = (command.hold.as_deref(), &result) else { return to_outcome(result, version) };
+    let Ok(Some(job)) = job_of(command, hold, reply, draft) else { return to_outcome(result, version) };
+
     // If a client has used the name of the hash for another type, the worker still gets its job.
-    match draft.atomically(|draft| hold(command, *id, reply, draft)) {
-        Ok(Some(receipt)) => receipt.attach_to(to_outcome(result, version)),
-        Ok(None) | Err(_) => to_outcome(result, version),
+    match draft.atomically(|draft| keep(job, hold.id, draft)) {
+        Ok(receipt) => receipt.attach_to(to_outcome(result, version)),
+        Err(_) => to_outcome(result, version),
     }
 }
 
-fn hold(command: &Command, id: u64, reply: &Value, draft: &mut Draft) -> Result<Option<Receipt>> {
+/// The job that a command has taken; `None` if it has found nothing, or another kind of element.
+fn job_of<'a>(command: &'a Command, hold: &Hold, reply: &'a Value, draft: &mut Draft) -> Result<Option<Job<'a>>> {
     // A member that has not restarted with the settings of the shards still asks for holds.
     if draft.scripts.is_split() {
         return Ok(None);
     }
-    let taken =
-        if command.row.runs_script() { removed_job(command, reply, draft)? } else { popped_job(command, reply) };
-    let Some(Job { queue, content, place }) = taken else { return Ok(None) };
-    let receipt = Receipt::new(queue, draft.now(), id, content, place);
+    let taken = if command.is_pop() { popped_element(command, reply) } else { removed_member(command, reply, draft)? };
+    let Some(job) = taken else { return Ok(None) };
+
+    let is_job = command.holds_all_of(job.queue) || hold.recognizes && is_recognized(command, &job, draft)?;
+    Ok(is_job.then_some(job))
+}
+
+/// Whether an element from a key with an unusual name is the job of a library.
+fn is_recognized(command: &Command, job: &Job, draft: &mut Draft) -> Result<bool> {
+    if !may_recognize(command, job.queue) {
+        return Ok(false);
+    }
+    if libraries::is_job(command, job.content) {
+        return Ok(true);
+    }
+    for workers in libraries::worker_sets(command, job.queue) {
+        if draft.kind_of(job.database, &workers)? == Some(Kind::Set) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn keep(Job { database, queue, content, place }: Job, id: u64, draft: &mut Draft) -> Result<Receipt> {
+    let receipt = Receipt::new(Queue { database, name: queue.to_vec() }, draft.now(), id, content, place);
     let queue = &receipt.queue;
 
     // The index belongs to the server, and no token with `keys` permits it.
@@ -123,39 +173,45 @@ fn hold(command: &Command, id: u64, reply: &Value, draft: &mut Draft) -> Result<
     if index.get(&queue.name)?.is_none() {
         index.insert(&queue.name, b"0")?;
     }
-    Ok(Some(receipt))
+    Ok(receipt)
 }
 
 struct Job<'a> {
-    queue: Queue,
+    database: u8,
+    queue: &'a [u8],
     content: &'a [u8],
     place: Place,
 }
 
-fn popped_job<'a>(command: &Command, reply: &'a Value) -> Option<Job<'a>> {
-    let Value::Array(items) = reply else { return None };
-    let [Value::Bytes(name), Value::Bytes(content)] = &items[..] else { return None };
-    let place = if command.row.queue_use == Some(QueueUse::PopRight) { Place::Right } else { Place::Left };
-    Some(Job { queue: queues(command).find(|queue| queue.name == *name)?, content, place })
+fn popped_element<'a>(command: &'a Command, reply: &'a Value) -> Option<Job<'a>> {
+    use Value::{Array, Bytes, Double, Pairs};
+    let end = if command.row.queue_use == Some(QueueUse::PopRight) { Place::Right } else { Place::Left };
+    let only_key = command.word(1);
+
+    let (queue, content, place) = match reply {
+        Bytes(content) => (only_key, content, end),
+        Array(items) => match &items[..] {
+            [Bytes(key), Bytes(content)] => (&key[..], content, end),
+            [Bytes(key), Bytes(content), Double(score)] => (&key[..], content, Place::Score(*score)),
+            [Bytes(content), Double(score)] => (only_key, content, Place::Score(*score)),
+            _ => return None,
+        },
+        Pairs(pairs) if let [(Bytes(content), Double(score))] = &pairs[..] => (only_key, content, Place::Score(*score)),
+        _ => return None,
+    };
+    Some(Job { database: command.database, queue, content, place })
 }
 
-fn removed_job<'a>(command: &Command, reply: &'a Value, draft: &mut Draft) -> Result<Option<Job<'a>>> {
+fn removed_member<'a>(command: &'a Command, reply: &'a Value, draft: &mut Draft) -> Result<Option<Job<'a>>> {
     let (Value::Bytes(content), Some(removed)) = (reply, draft.taken.and_then(|taken| taken.members.as_ref())) else {
         return Ok(None);
     };
-    let Some(queue) = queues(command).next() else { return Ok(None) };
-    let key = Key::new(queue.database, &queue.name);
+    let Some(queue) = command.key_positions().next().map(|position| command.word(position)) else { return Ok(None) };
+    let key = Key::new(command.database, queue);
     let found = removed.take().into_iter().find(|it| it.member == *content && it.stored_key == key.stored());
     let Some(found) = found else { return Ok(None) };
 
     let is_added_again = draft.sorted_set(&key)?.score(content)?.is_some();
-    Ok((!is_added_again).then_some(Job { queue, content, place: Place::Score(found.score) }))
-}
-
-/// The keys of a command for which a hold was asked.
-fn queues(command: &Command) -> impl Iterator<Item = Queue> {
-    let is_asked = |hold: &Hold, position| hold.queues.binary_search(&position).is_ok();
-    let positions =
-        command.hold.iter().flat_map(move |hold| command.key_positions().filter(move |at| is_asked(hold, *at)));
-    positions.map(|position| Queue { database: command.database, name: command.word(position).to_vec() })
+    let job = Job { database: command.database, queue, content, place: Place::Score(found.score) };
+    Ok((!is_added_again).then_some(job))
 }

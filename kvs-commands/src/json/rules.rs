@@ -15,7 +15,10 @@ pub(crate) fn check(verb: &Verb, sent_as: Option<CommandId>, rights: &Rights) ->
         Some(command) => return Err(forbidden_command(table::name_of(command))),
     }
 
-    let check_key = |stored: &[u8]| rights.check_key(split(stored).1);
+    let check_key = |stored: &[u8]| {
+        let (database, name) = split(stored);
+        rights.check_key(database, name)
+    };
     match verb {
         Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } => check_key(key),
         Verb::Set { key, .. } | Verb::SetIf { key, .. } | Verb::Remove { key } => check_key(key),

@@ -276,8 +276,10 @@ impl Request {
         self.commands().iter().for_each(|command| command.rehearse(draft, scripts));
     }
 
+    /// The command, or those of a transaction.
     #[inline]
-    pub(super) fn commands(&self) -> &[Command] {
+    #[must_use]
+    pub fn commands(&self) -> &[Command] {
         match self {
             Self::Command(command) => std::slice::from_ref(command),
             Self::Transaction(commands) => commands,

@@ -74,7 +74,8 @@ fn hello(host: &dyn Host, mut args: Args) -> Result<Value> {
         client.names().connection = name;
     }
     Ok(Value::fields([
-        ("server", Value::bytes("aryavarth-kvs")),
+        // redis-py refuses its client-side cache for any other name. `INFO` has the real one.
+        ("server", Value::bytes("redis")),
         ("version", Value::bytes(REDIS_VERSION)),
         ("proto", Value::count(version.number())),
         ("id", Value::count(client.number)),

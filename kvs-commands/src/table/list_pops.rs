@@ -15,9 +15,9 @@ const ENDS: [&str; 2] = ["left", "right"];
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("lpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, LEFT),
-        "Takes elements from the left.").event(b'l', "lpop"),
+        "Takes elements from the left.").event(b'l', "lpop").queue(QueueUse::PopLeft),
     row("rpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, RIGHT),
-        "Takes elements from the right.").event(b'l', "rpop"),
+        "Takes elements from the right.").event(b'l', "rpop").queue(QueueUse::PopRight),
     row("blpop key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.")
         .event(b'l', "lpop")
         .blocks(Awaited::List).queue(QueueUse::PopLeft),

@@ -9,7 +9,7 @@ use crate::credit::RemovedMember;
 use crate::doubles::format_double;
 use crate::draft::Draft;
 use crate::movable::Movable;
-use crate::row::{Awaited, CLAIM, POP, READ, Row, WRITE, row};
+use crate::row::{Awaited, CLAIM, POP, QueueUse, READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 
 const ALL_BUT_LAST: Keys = Keys::at(1, -2, 1);
@@ -34,11 +34,11 @@ pub(super) const ROWS: &[Row] = &[
     row("zscan key cursor [MATCH pattern] [COUNT count]", -3, READ, ONE_KEY, zscan,
         "Returns a page of the members with their scores."),
     row("zpopmin key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members.")
-        .event(b'z', "zpopmin"),
+        .event(b'z', "zpopmin").queue(QueueUse::PopLowest),
     row("zpopmax key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members.")
         .event(b'z', "zpopmax"),
     row("bzpopmin key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MIN),
-        "ZPOPMIN that waits.").event(b'z', "zpopmin").blocks(Awaited::SortedSet),
+        "ZPOPMIN that waits.").event(b'z', "zpopmin").blocks(Awaited::SortedSet).queue(QueueUse::PopLowest),
     row("bzpopmax key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MAX),
         "ZPOPMAX that waits.").event(b'z', "zpopmax").blocks(Awaited::SortedSet),
     row("zmpop numkeys key... (MIN | MAX) [COUNT count]", -4, POP, NO_KEY.and_computed(), zmpop,

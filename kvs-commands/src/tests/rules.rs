@@ -1,5 +1,7 @@
 //! Tests the rules of tokens without a server. `kvs-server/tests/replication/teams.rs` tests them on members.
 
+use std::time::{Duration, Instant};
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use kvs_testing::transcript::{Section, sections};
 
 use crate::command::Command;
 use crate::row::Row;
-use crate::{Batch, CommandId, Rights, Scope, read_rules, rows, table};
+use crate::{Batch, CommandId, JobKeys, Rights, Scope, read_rules, rows, table};
 
 fn fields(json: &str) -> RuleFields {
     let mut fields = serde_json::json!({"commands": []});
@@ -20,7 +22,7 @@ fn fields(json: &str) -> RuleFields {
 }
 
 fn rights(json: &str) -> Rights {
-    Rights { scope: Scope::ALL, rules: Some(read_rules(fields(json)).unwrap().into()) }
+    Rights { rules: Some(read_rules(fields(json)).unwrap().into()), ..Rights::of(Scope::ALL) }
 }
 
 /// The command in an inline request, in the form that runs in a transaction; `None` if it is invalid.
@@ -95,14 +97,23 @@ fn the_leader_gets_the_rules_only_for_a_command_that_finds_its_keys_later() {
 }
 
 #[test]
-fn held_and_abandoned_jobs_have_the_rights_of_their_queue() {
-    let rights = rights(r#"{"keys": ["mail", "{cart}:*", "kvs:*"]}"#);
-    for key in ["mail", "{mail}:held", "{mail}:abandoned", "{cart}:abandoned", "kvs:other"] {
-        assert!(rights.permit_key(key.as_bytes()), "{key}");
+fn a_key_has_the_rights_of_a_queue_only_if_the_store_keeps_jobs_there() {
+    let (job_keys, now) = (std::sync::Arc::<JobKeys>::default(), Instant::now());
+    job_keys.set_queues(|database, key| database == 0 && matches!(key, b"mail" | b"video"));
+    job_keys.set_used([(0, b"{maps}:held".to_vec())].into_iter(), now);
+    let rights = rights(r#"{"keys": ["ma*", "{cart}:*", "kvs:*"]}"#);
+    let rights = Rights { job_keys: Some(job_keys.clone()), ..rights };
+
+    for key in ["mail", "{mail}:held", "{mail}:abandoned", "{maps}:held", "{cart}:abandoned", "kvs:other"] {
+        assert!(rights.permit_key(0, key.as_bytes()), "{key}");
     }
-    for key in ["mails", "{video}:held", "{video}:abandoned", "kvs:redeliver"] {
-        assert!(!rights.permit_key(key.as_bytes()), "{key}");
+    for key in ["{video}:held", "{maps}:abandoned", "{market}:held", "kvs:redeliver"] {
+        assert!(!rights.permit_key(0, key.as_bytes()), "{key}");
     }
+    assert!(!rights.permit_key(1, b"{mail}:held") && !rights.permit_key(1, b"{maps}:held"));
+
+    job_keys.set_used(std::iter::empty(), now + Duration::from_secs(60));
+    assert!(!rights.permit_key(0, b"{maps}:held"));
 }
 
 #[test]
@@ -121,10 +132,10 @@ fn a_pattern_must_lie_within_a_permitted_prefix() {
 fn a_rule_with_wildcards_permits_what_it_matches() {
     let rights = rights(r#"{"keys": ["*{shop:*", "cart:?:[ab]"], "channels": ["*{shop:*", "news:?"]}"#);
     for key in ["redisson_unlock_latch:{shop:report}:1", "{shop:", "cart:1:a"] {
-        assert!(rights.permit_key(key.as_bytes()), "{key}");
+        assert!(rights.permit_key(0, key.as_bytes()), "{key}");
     }
     for key in ["redisson_unlock_latch:{bank:report}:1", "shop:report", "cart:1:c", "cart:1:ab", "cart:?:[ab]"] {
-        assert!(!rights.permit_key(key.as_bytes()), "{key}");
+        assert!(!rights.permit_key(0, key.as_bytes()), "{key}");
     }
     assert!(rights.permit_key_prefix(b"lock:{shop:") && !rights.permit_key_prefix(b"cart:1:a"));
     assert!(rights.check_some_key_with(b"lock:").is_ok());

@@ -28,6 +28,9 @@ pub struct Hold {
     pub id: u64,
     /// The positions of the words that name the queues whose jobs are held.
     pub queues: Vec<usize>,
+    /// Whether an element of another key is held too, if the command recognizes it as a job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recognizes: bool,
 }
 
 /// Why a blocking command is tried.

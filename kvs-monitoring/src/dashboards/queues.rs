@@ -1,6 +1,6 @@
-//! The panels that show the queues. They are empty for a store without the setting `queues` and without held jobs.
+//! The panels that show the queues. They are empty for a store without queues.
 
-use super::panel::Scale::Count;
+use super::panel::Scale::{Count, Seconds};
 use super::panel::{Panel, lines};
 
 const KEY: &str = "{{kvsstore}} db{{db}} {{key}}";
@@ -13,7 +13,16 @@ pub(super) const PANELS: &[Panel] = &[
             "Length of queues",
             Count,
             &[("max by (namespace, kvsstore, db, key) (kvs_queue_length{W})", KEY)],
-            "How many jobs wait in the keys that the setting queues names?",
+            "How many jobs wait?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Age of the oldest job",
+            Seconds,
+            &[("max by (namespace, kvsstore, db, key) (kvs_queue_oldest_job_age_seconds{W})", KEY)],
+            "For how long have jobs waited while no worker has taken one?",
         )
     },
     Panel {

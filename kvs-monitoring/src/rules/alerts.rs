@@ -634,6 +634,16 @@ pub const ALERTS: &[Alert] = &[
         with: &[],
     },
     Alert {
+        name: "KvsJobsWaiting",
+        severity: Ticket,
+        by: Store,
+        expression: "max by (%store, db, key) (kvs_queue_oldest_job_age_seconds) > #300",
+        wait: "1m",
+        summary: "Jobs wait, and no worker takes them.",
+        description: "For more than 5 minutes, no worker has taken a job from {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }}.",
+        with: &["KvsQueueGrowing"],
+    },
+    Alert {
         name: "KvsQueueGrowing",
         severity: Ticket,
         by: Store,
@@ -648,7 +658,7 @@ pub const ALERTS: &[Alert] = &[
         wait: "25m",
         summary: "A queue keeps growing.",
         description: "The queue {{ $labels.key }} in database {{ $labels.db }} of {{ $labels.namespace }}/{{ $labels.kvsstore }} keeps growing. Its workers have stopped or are too slow.",
-        with: &[],
+        with: &["KvsJobsWaiting"],
     },
     Alert {
         name: "KvsJobsAbandoned",

@@ -80,10 +80,17 @@ pub const CLIENTS: &[Fault] = &[
     },
     Fault {
         name: "no-worker",
-        alerts: &["KvsQueueGrowing"],
+        alerts: &["KvsJobsWaiting", "KvsQueueGrowing"],
         end: heal,
         server: |scene| plain(scene, "no-worker", &["--queues", "q"]),
         begin: |server| Box::new(Insisting::start(server.addr, "RPUSH q x\r\nQUIT\r\n", 1, Duration::from_millis(200))),
+    },
+    Fault {
+        name: "flat-backlog",
+        alerts: &["KvsJobsWaiting"],
+        end: |server| server.ask("DEL queue:default\r\n").is_ok(),
+        server: |scene| plain(scene, "flat-backlog", &[]),
+        begin: |server| Box::new(server.ask("LPUSH queue:default a b c\r\n").unwrap()),
     },
     Fault {
         name: "abandoned-job",

@@ -240,7 +240,7 @@ mod tests {
         }
 
         fn hold(&self) -> Option<&kvs_engine::Hold> {
-            Some(Box::leak(Box::new(kvs_engine::Hold { id: 9, queues: vec![1] })))
+            Some(Box::leak(Box::new(kvs_engine::Hold { id: 9, queues: vec![1], recognizes: false })))
         }
 
         fn run(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {

@@ -100,12 +100,11 @@ impl Blocking {
             let deadline = timeout.and_then(|timeout| request.received.checked_add(timeout));
             Waiting { waiter, client: Arc::clone(client), deadline, otherwise }
         });
-        if is_yield {
+        if waiting.waiter.end_try(is_yield) {
             // Further changes must not put off this time, because the older waiter may be gone.
             self.overdue_at.get_or_insert_with(|| clock::now() + waiters.yield_time());
         } else {
             self.overdue_at = None;
-            waiting.waiter.end_turn();
         }
         self.parked = Some(request);
     }

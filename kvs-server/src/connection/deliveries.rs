@@ -4,6 +4,7 @@
 //! | the job came from | evidence |
 //! |---|---|
 //! | a pop | TCP has acknowledged the reply, and the client sends more, or has not reset the connection after [`CONFIRM_AFTER`] |
+//! | a pop of RQ | the client [records](Record) the job, or pops again, with no error before it |
 //! | a *poll*, which is a script that takes a scheduled job | the next push or poll succeeds, with no error before it |
 //!
 //! Invariants:
@@ -17,7 +18,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_commands::holds::{Receipt, close_confirms};
+use kvs_commands::holds::{Evidence, Popped, Receipt, Record};
 use kvs_commands::{Command, Failure, Request};
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::ErrorCode;
@@ -44,9 +45,10 @@ pub(super) struct Deliveries {
     /// The pending requests that take or pass on a job, by number.
     pending: VecDeque<(u64, Step)>,
     /// The jobs whose replies are being encoded, each with its source.
-    encoded: Vec<(Receipt, Source)>,
-    /// The unconfirmed jobs of pops and of polls, oldest first.
+    encoded: Vec<(Receipt, Source, Option<Record>)>,
+    /// The unconfirmed jobs of each source, oldest first.
     popped: VecDeque<Delivery>,
+    unrecorded: VecDeque<Delivery>,
     polled: VecDeque<Delivery>,
     /// How many bytes the connection has read and written since that request.
     received_bytes: u64,
@@ -69,6 +71,8 @@ enum Step {
     Push {
         input_bytes: u64,
     },
+    /// Writes the record of this job.
+    Record(Receipt),
 }
 
 /// The kind of request that has taken a job.
@@ -77,12 +81,15 @@ enum Source {
     Pop,
     /// The client of this pop may drop its job, and then close in order.
     FragilePop,
+    PopOfRq,
     Poll,
 }
 
 struct Delivery {
     receipt: Receipt,
     source: Source,
+    /// How RQ would record the job. For another source than RQ, the client's next request has yet to show whether it is RQ.
+    record: Option<Record>,
     /// Where the reply ends in the connection's output.
     reply_end: u64,
     /// Where the input ends that had arrived before the reply.
@@ -105,6 +112,7 @@ impl Deliveries {
             pending: VecDeque::new(),
             encoded: Vec::new(),
             popped: VecDeque::new(),
+            unrecorded: VecDeque::new(),
             polled: VecDeque::new(),
             received_bytes: 0,
             sent_bytes: 0,
@@ -113,15 +121,48 @@ impl Deliveries {
     }
 
     /// Records a request that has asked for a hold.
-    pub(super) fn expect_job(&mut self, number: u64, request: &Request) {
-        let pop = request.blocking().map(|command| Step::Pop { command: command.clone(), may_retry: true });
-        self.pending.push_back((number, pop.unwrap_or(Step::Poll { input_bytes: self.received_bytes })));
+    pub(super) fn expect_job(&mut self, number: u64, command: &Command) {
+        self.identify_client(&[]);
+        if !command.is_pop() {
+            return self.pending.push_back((number, Step::Poll { input_bytes: self.received_bytes }));
+        }
+
+        while let Some(delivery) = self.unrecorded.pop_front_if(|it| it.input_end < self.received_bytes) {
+            self.redelivery.confirm(delivery.receipt);
+        }
+        self.pending.push_back((number, Step::Pop { command: command.clone(), may_retry: true }));
     }
 
     /// Records any other request.
     pub(super) fn expect_evidence(&mut self, number: u64, request: &Request) {
-        if !self.polled.is_empty() && pushes(request) {
+        let commands = request.commands();
+        self.identify_client(commands);
+
+        let is_written = |record: &Record| commands.iter().any(|command| record.is_written_by(command));
+        if let Some(delivery) = self.unrecorded.iter().find(|it| it.record.as_ref().is_some_and(is_written)) {
+            self.pending.push_back((number, Step::Record(delivery.receipt.clone())));
+        } else if !self.polled.is_empty() && commands.iter().any(|command| command.row.pushes_job()) {
             self.pending.push_back((number, Step::Push { input_bytes: self.received_bytes }));
+        }
+    }
+
+    /// Whether the next request shows if the client is RQ. That request must not take a shortcut.
+    pub(super) fn inspects_next_request(&self) -> bool {
+        self.popped.back().is_some_and(|delivery| delivery.record.is_some())
+    }
+
+    /// Whether the results of requests don't matter now.
+    pub(super) fn ignores_results(&self) -> bool {
+        self.pending.is_empty() && self.polled.is_empty() && self.unrecorded.is_empty()
+    }
+
+    /// Lets the latest job wait for its record, if the commands of the first request after its reply read it as RQ does.
+    fn identify_client(&mut self, commands: &[Command]) {
+        let Some(delivery) = self.popped.back_mut().filter(|it| it.input_end < self.received_bytes) else { return };
+        delivery.record.take_if(|record| !commands.iter().any(|command| record.is_read_by(command)));
+
+        if let Some(delivery) = self.popped.pop_back_if(|delivery| delivery.record.is_some()) {
+            self.unrecorded.push_back(Delivery { source: Source::PopOfRq, ..delivery });
         }
     }
 
@@ -138,34 +179,64 @@ impl Deliveries {
         let reply = match result {
             Ok(Outcome::Value(Some(reply))) => reply,
             Ok(_) => return,
-            Err(_) => return self.polled.clear(),
+            Err(_) => return self.give_up_passed_jobs(),
         };
-        match &step {
-            Some(Step::Pop { command, .. }) if receipt.is_none() && command.has_popped_from_queue(reply) => {
-                self.shared.metrics.holds.record_unheld();
+        if let Some(receipt) = &receipt {
+            self.shared.metrics.holds.record_protected(&receipt.queue);
+        }
+
+        match step {
+            Some(Step::Pop { ref command, .. }) if let Some(popped) = Popped::of(command, reply) => {
+                self.finish_pop(&popped, receipt);
             }
-            Some(Step::Push { .. }) if is_failed_transaction(reply) => self.polled.clear(),
-            Some(Step::Push { input_bytes }) => self.confirm_polled(*input_bytes, 1),
-            Some(Step::Poll { input_bytes }) => self.confirm_polled(*input_bytes, usize::MAX),
+            Some(Step::Poll { input_bytes }) => {
+                self.confirm_polled(input_bytes, usize::MAX);
+                self.encoded.extend(receipt.map(|receipt| (receipt, Source::Poll, None)));
+            }
+            Some(Step::Push { .. } | Step::Record(_)) if is_failed_transaction(reply) => self.give_up_passed_jobs(),
+            Some(Step::Push { input_bytes }) => self.confirm_polled(input_bytes, 1),
+            Some(Step::Record(recorded)) => {
+                self.unrecorded.retain(|delivery| delivery.receipt != recorded);
+                self.redelivery.confirm(recorded);
+            }
             Some(Step::Pop { .. }) | None => {}
         }
-        if let Some(receipt) = receipt {
-            self.shared.metrics.holds.record_protected(&receipt.queue);
-            let source = match step {
-                Some(Step::Pop { .. }) if close_confirms(reply) => Source::Pop,
-                Some(Step::Pop { .. }) => Source::FragilePop,
-                _ => Source::Poll,
-            };
-            self.encoded.push((receipt, source));
-        }
+    }
+
+    fn finish_pop(&mut self, popped: &Popped<'_>, receipt: Option<Receipt>) {
+        let Some(receipt) = receipt else {
+            if popped.is_job() {
+                self.shared.metrics.holds.record_unheld();
+            }
+            return;
+        };
+        let (source, record) = match popped.evidence() {
+            Evidence::Arrival => (Source::Pop, None),
+            Evidence::Stay => (Source::FragilePop, None),
+            Evidence::Record(record) => (Source::PopOfRq, Some(record)),
+            Evidence::RecordIfRead(record) => (Source::Pop, Some(record)),
+        };
+        self.encoded.push((receipt, source, record));
+    }
+
+    /// Lets the jobs return that the client has yet to push or record. It may drop them after an error.
+    fn give_up_passed_jobs(&mut self) {
+        self.polled.clear();
+        self.unrecorded.clear();
     }
 
     /// Begins to wait for evidence of the jobs that were just encoded. `output_bytes` have not been written yet.
     pub(super) fn begin(&mut self, output_bytes: usize, socket: Option<&TcpStream>, now: Instant) {
-        for (receipt, source) in self.encoded.drain(..) {
+        self.confirm_answered(socket);
+        for (receipt, source, record) in self.encoded.drain(..) {
+            // RQ pops one job at a time.
+            if let Some(earlier) = self.popped.back_mut() {
+                earlier.record = None;
+            }
             let delivery = Delivery {
                 receipt,
                 source,
+                record,
                 reply_end: self.sent_bytes + output_bytes as u64,
                 input_end: self.received_bytes + socket.map_or(0, unread_bytes),
                 written_at: now,
@@ -174,7 +245,11 @@ impl Deliveries {
                 has_missed_member: false,
             };
             self.stay_until = Some(delivery.check_at);
-            if source == Source::Poll { &mut self.polled } else { &mut self.popped }.push_back(delivery);
+            match source {
+                Source::Pop | Source::FragilePop => self.popped.push_back(delivery),
+                Source::PopOfRq => self.unrecorded.push_back(delivery),
+                Source::Poll => self.polled.push_back(delivery),
+            }
         }
     }
 
@@ -188,8 +263,13 @@ impl Deliveries {
 
     pub(super) fn record_received(&mut self, bytes: usize, socket: Option<&TcpStream>) {
         self.received_bytes += bytes as u64;
+        self.confirm_answered(socket);
+    }
+
+    /// Confirms the popped jobs after whose reply the client has sent more.
+    fn confirm_answered(&mut self, socket: Option<&TcpStream>) {
         let received_bytes = self.received_bytes;
-        self.confirm_popped(socket, |delivery| delivery.input_end < received_bytes);
+        self.confirm_popped(socket, |delivery| delivery.input_end < received_bytes && delivery.record.is_none());
     }
 
     /// When to call [`check`](Self::check).
@@ -264,8 +344,9 @@ impl Deliveries {
 
     /// Whether a shutdown should go on serving the connection, so that its jobs don't run twice.
     pub(super) fn awaits_evidence(&self, is_blocked: bool) -> bool {
-        let has_jobs = !self.popped.is_empty() || !self.polled.is_empty();
-        let may_get_job = !is_blocked && self.pending.iter().any(|(_, step)| !matches!(step, Step::Push { .. }));
+        let has_jobs = !self.popped.is_empty() || !self.unrecorded.is_empty() || !self.polled.is_empty();
+        let takes_job = |step: &Step| matches!(step, Step::Pop { .. } | Step::Poll { .. });
+        let may_get_job = !is_blocked && self.pending.iter().any(|(_, step)| takes_job(step));
         has_jobs && self.stay_until.is_some() || may_get_job
     }
 
@@ -293,14 +374,6 @@ impl Delivery {
     /// Whether the client has had its [`HANDLING_TIME`] before the moment that lies this long before `now`.
     fn was_handled_before(&self, time: Duration, now: Instant) -> bool {
         time + HANDLING_TIME <= now - self.written_at
-    }
-}
-
-fn pushes(request: &Request) -> bool {
-    match request {
-        Request::Command(command) => command.row.pushes_job(),
-        Request::Transaction(commands) => commands.iter().any(|command| command.row.pushes_job()),
-        _ => false,
     }
 }
 

@@ -196,7 +196,8 @@ impl Intake {
             }
             return false;
         }
-        let may_take_shortcuts = self.close_reason.is_none() && !self.serves_only_archiver(buffers);
+        let is_inspected = buffers.writer.deliveries.as_ref().is_some_and(|it| it.inspects_next_request());
+        let may_take_shortcuts = self.close_reason.is_none() && !is_inspected && !self.serves_only_archiver(buffers);
         if may_take_shortcuts && fast_path::serve_input(&self.client, buffers, now) {
             self.request_began = None;
         }

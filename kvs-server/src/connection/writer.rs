@@ -93,7 +93,7 @@ impl ResponseWriter {
             && let Some(redelivery) = shared.redelivery.get()
             && redelivery.ask_for_hold(command)
         {
-            self.deliveries.get_or_insert_with(|| Deliveries::new(shared, redelivery)).expect_job(number, request);
+            self.deliveries.get_or_insert_with(|| Deliveries::new(shared, redelivery)).expect_job(number, command);
             return true;
         }
         if let Some(deliveries) = &mut self.deliveries {
@@ -131,8 +131,10 @@ impl ResponseWriter {
                 {
                     return Some(Miss { request, wait, is_yield: Wait::is_yield(outcome) });
                 }
-                if let Some(pop) = self.deliveries.as_mut().and_then(|it| it.retry(request.number, &reply)) {
-                    // A blocking command is the last request of the pipeline.
+                // A pop can run again only if no later request has passed it.
+                if let Some(deliveries) = self.deliveries.as_mut().filter(|_| request.number == pipeline.last_number())
+                    && let Some(pop) = deliveries.retry(request.number, &reply)
+                {
                     pipeline.waiting.push_back((request, Task::Run(Request::Command(pop))));
                     return None;
                 }
@@ -248,7 +250,8 @@ impl ResponseWriter {
             let have_succeeded = results.as_slice().iter().take(entry.count as usize).all(Format::is_success);
             let results = results.by_ref().take(entry.count as usize);
 
-            if have_succeeded && self.deliveries.is_none() && !self.has_unknown_outcome {
+            let ignores_results = self.deliveries.as_deref().is_none_or(Deliveries::ignores_results);
+            if have_succeeded && ignores_results && !self.has_unknown_outcome {
                 self.client.record_response(entry, times, None, self.stalled_until, now);
                 results.flatten().for_each(|outcome| format.write(Ok(outcome), self.output.tail()));
                 continue;

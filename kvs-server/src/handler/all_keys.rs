@@ -123,7 +123,7 @@ impl AllKeys {
         let wider = Scan { prefix, ..scan.clone() };
         let (page, kinds) = read(&wider)?;
 
-        let is_listed = |key: &[u8]| key.starts_with(&scan.prefix) && rights.permit_key(key);
+        let is_listed = |key: &[u8]| key.starts_with(&scan.prefix) && rights.permit_key(database, key);
         let (entries, kinds) = page.entries.into_iter().zip(kinds).filter(|(entry, _)| is_listed(&entry.key)).unzip();
         Ok((kvs_engine::Page { entries, next: page.next }, kinds))
     }
@@ -145,7 +145,7 @@ impl AllKeys {
 
     /// See [`Backend::list_at_once`](kvs_engine::Backend::list_at_once).
     pub(super) fn list_at_once(&self, listing: Listing<'_>, rights: &Rights) -> Result<Option<Vec<Vec<u8>>>> {
-        let is_wanted = |key: &[u8]| rights.permit_key(key) && (listing.is_wanted)(key);
+        let is_wanted = |key: &[u8]| rights.permit_key(listing.database, key) && (listing.is_wanted)(key);
         for_client(self.store.list_at_once(Listing { is_wanted: &is_wanted, ..listing }))
     }
 

@@ -63,6 +63,7 @@ pub(super) fn writes(counts: &WriteCounts) -> Section {
 fn server(info: &ServerInfo, port: Option<u16>) -> Fields {
     let seconds = info.started.elapsed().as_secs();
     let mut fields = fields![
+        "server_name": "aryavarth-kvs",
         "redis_mode": if info.shards.is_some() { "cluster" } else { "standalone" },
         "os": std::env::consts::OS,
         "arch_bits": usize::BITS,

@@ -14,6 +14,7 @@ use kvs_protocol::Verb;
 use tokio::sync::Notify;
 
 use super::write_coalescer;
+use crate::waiting::bursts::Try;
 
 /// A request in the engine's terms.
 pub(super) struct Submission {
@@ -21,6 +22,18 @@ pub(super) struct Submission {
     pub(super) completion: Completion,
     /// Whether the size of the reply is unknown until the request has run.
     pub(super) has_open_reply: bool,
+}
+
+impl From<Try> for Submission {
+    fn from(Try { work, completion, has_open_reply }: Try) -> Self {
+        Self { work, completion, has_open_reply }
+    }
+}
+
+impl From<Submission> for Try {
+    fn from(Submission { work, completion, has_open_reply }: Submission) -> Self {
+        Self { work, completion, has_open_reply }
+    }
 }
 
 pub(crate) struct Writes {
@@ -83,6 +96,12 @@ impl Writes {
         if self.store.queue_run(works, completion) {
             self.has_queued.swap(true, Ordering::AcqRel);
         }
+    }
+
+    /// Submits the tries of a [burst](crate::waiting::bursts) in their order, and commits them.
+    pub(crate) fn commit_tries(&self, tries: Vec<Try>) {
+        tries.into_iter().for_each(|next| self.submit(true, next.into()));
+        self.commit();
     }
 
     /// The shortcut for plain sets; see [`Backend::enqueue_sets`](kvs_engine::Backend::enqueue_sets).

@@ -277,8 +277,11 @@ catalogue! {
         "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
 
     QUEUE_LENGTH = gauge("kvs_queue_length", Count, &["db", "key"],
-        "Elements of a key that the setting queues names; 0 if the key is missing. Only a single server, or the leader that serves the key, has the metrics kvs_queue_* of a key.",
+        "Elements of a key that the setting queues names, or of all other queues with a library's usual name or a name in redeliver. Only a single server, or the leader that serves the key, has the metrics kvs_queue_* of a key.",
         "How many jobs wait?");
+    QUEUE_OLDEST_JOB_AGE = gauge("kvs_queue_oldest_job_age_seconds", Seconds, &["db", "key"],
+        "Time for which the oldest job of a queue has waited at least: it counts while jobs wait and none is taken. Scheduled jobs don't count.",
+        "Are jobs late?");
     QUEUE_GROUP_LAG = gauge("kvs_queue_group_lag_entries", Count, &["db", "key", "group"],
         "Entries of a stream that were not yet delivered to a consumer group.", "Do the consumers keep up?");
     QUEUE_GROUP_PENDING = gauge("kvs_queue_group_pending_entries", Count, &["db", "key", "group"],

@@ -103,7 +103,7 @@ pub const FIELDS: &[Field] = &[
     fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),
     fixed("notifyKeyspaceEvents", "CLASSES", "none", "classes of keyspace notifications that are always on, as in Redis, such as KEA; clients can add others"),
     fixed("queues", "KEY,...", "none", "keys whose lengths are metrics, at most 64, separated by commas; db1=KEY names a key of database 1"),
-    fixed("redeliver", "KEY,...", "the queues of Sidekiq, Celery, RQ and Huey", "further queues whose popped jobs return unless they reach a worker, written as in queues; a trailing * names a prefix. The item none turns off the default"),
+    fixed("redeliver", "KEY,...", "the queues of the known libraries", "further queues whose popped jobs return unless they reach a worker, written as in queues; a trailing * names a prefix. The item none turns off the default"),
     fixed(
         "authTokens",
         "FILE",

@@ -2,10 +2,11 @@
 //! confirmations that are not yet committed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use kvs_commands::Command;
-use kvs_commands::holds::{Owner, Receipt};
+use kvs_commands::holds::{Owner, Receipt, usual_name};
+use kvs_commands::{Command, Shards};
 use tokio::sync::watch;
 
 use super::absence::Absence;
@@ -16,6 +17,7 @@ pub(crate) struct Redelivery {
     holds_by_default: bool,
     /// The names in the setting `redeliver`.
     names: Queues,
+    shards: Option<Arc<Shards>>,
     pub(crate) absence: Absence,
     /// This server.
     pub(crate) owner: Owner,
@@ -27,12 +29,18 @@ pub(crate) struct Redelivery {
 
 impl Redelivery {
     /// `address` is that of this member in its group.
-    pub(crate) fn new(holds_by_default: bool, names: Queues, address: Option<&str>) -> Self {
+    pub(crate) fn new(
+        holds_by_default: bool,
+        names: Queues,
+        shards: Option<Arc<Shards>>,
+        address: Option<&str>,
+    ) -> Self {
         let random = getrandom::u32().expect("the kernel has random numbers");
         let owner = Owner::at(address.unwrap_or_default());
         Self {
             holds_by_default,
             names,
+            shards,
             absence: Absence::default(),
             owner,
             next_number: random.into(),
@@ -42,14 +50,24 @@ impl Redelivery {
 
     /// Whether any pop gets a hold.
     pub(crate) fn holds_jobs(&self) -> bool {
-        self.holds_by_default || !self.names.is_empty()
+        let is_split = self.shards.as_deref().is_some_and(Shards::is_split);
+        !is_split && (self.holds_by_default || !self.names.is_empty())
+    }
+
+    /// Whether the name of a key alone makes it a queue whose jobs are held.
+    pub(crate) fn is_queue(&self, database: u8, key: &[u8]) -> bool {
+        self.holds_jobs() && (self.is_named(database, key) || self.holds_by_default && usual_name(key).is_some())
+    }
+
+    fn is_named(&self, database: u8, key: &[u8]) -> bool {
+        self.names.iter().any(|name| covers(name, database, key))
     }
 
     /// See [`Command::ask_for_hold`].
     pub(crate) fn ask_for_hold(&self, command: &mut Command) -> bool {
-        let is_named = |database, key: &[u8]| self.names.iter().any(|name| covers(name, database, key));
         let id = || self.owner.hold_id(self.next_number.fetch_add(1, Ordering::Relaxed));
-        command.ask_for_hold(self.holds_by_default, is_named, id)
+        self.holds_jobs()
+            && command.ask_for_hold(self.holds_by_default, |database, key| self.is_named(database, key), id)
     }
 
     /// Records that a worker has its job.

@@ -4,6 +4,7 @@
 //! Invariants:
 //! * a change wakes the oldest waiter of each of the key's [lines](Line), and all waiters that take nothing away;
 //! * a waiter that leaves with an unused wake-up, or after a try that it was woken for, wakes the next one;
+//! * if that one is served too, the key probably has more elements, and its next waiters get a [burst](super::bursts);
 //! * a change between a command's first try and its registration wakes a waiter too.
 
 use std::collections::{BTreeMap, HashMap};
@@ -18,6 +19,9 @@ use futures::task::AtomicWaker;
 use kvs_commands::Request;
 use kvs_engine::Kind;
 use kvs_engine::feed::Feed;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::bursts::{Burst, Seat};
 
 /// Keys share the time of their last change by their hash. A collision only costs one needless try.
 const SLOTS: usize = 4096;
@@ -35,6 +39,8 @@ pub(crate) struct Waiters {
     consumers: AtomicUsize,
     feed: Weak<Feed>,
     hasher: RandomState,
+    /// See [`crowded_lines`](Self::crowded_lines).
+    crowded: OnceLock<UnboundedSender<CrowdedLine>>,
     /// Taken under the feed's lock. No other lock is taken under it.
     state: Mutex<State>,
 }
@@ -52,6 +58,35 @@ pub(crate) enum Line {
     Readers,
 }
 
+/// A line whose key probably has elements for several of its waiters. None of them is woken yet.
+pub(crate) struct CrowdedLine {
+    /// The stored key.
+    pub(crate) key: Vec<u8>,
+    place: Place,
+}
+
+impl CrowdedLine {
+    /// The name of the consumer group, if the key is a stream.
+    pub(crate) fn group(&self) -> Option<&[u8]> {
+        match &self.place {
+            (kind, Line::Takers(group), _) if *kind == Kind::Stream as u8 => Some(group),
+            _ => None,
+        }
+    }
+}
+
+/// Why a waiter tries again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Turn {
+    /// A key has changed.
+    #[default]
+    Own,
+    /// The waiter before it has left.
+    Passed,
+    FirstOfBurst,
+    LaterInBurst,
+}
+
 /// The place of a waiter in a queue: the awaited type, the line, and the ticket.
 type Place = (u8, Line, Ticket);
 
@@ -66,6 +101,8 @@ struct State {
 #[derive(Default)]
 struct Signal {
     is_woken: AtomicBool,
+    /// Both last until the try has ended. Last in the lock order.
+    turn: Mutex<(Turn, Option<Seat>)>,
     /// Set by `CLIENT UNBLOCK`: whether the client gets an error.
     unblocked: OnceLock<bool>,
     connection: AtomicWaker,
@@ -118,7 +155,7 @@ impl Waiters {
             state.queues.entry(key.clone()).or_default().insert(place.clone(), Arc::clone(&signal));
             match (state.changed_at[self.slot_of(key)] >= ticket, &place.1) {
                 (true, Line::Readers) => signal.wake(),
-                (true, Line::Takers(_)) => state.wake_oldest(key, &place),
+                (true, Line::Takers(_)) => state.line(key, &place).take(1).for_each(Signal::wake),
                 (false, _) => {}
             }
         }
@@ -146,6 +183,49 @@ impl Waiters {
         {
             signal.wake();
             after = (*found, line.clone(), if *line == Line::Readers { *ticket } else { Ticket(u64::MAX) });
+        }
+    }
+
+    /// The lines that need a [burst](Self::begin_burst). Until the first call, their waiters are served one by one.
+    pub(crate) fn crowded_lines(&self) -> UnboundedReceiver<CrowdedLine> {
+        let (sender, receiver) = unbounded_channel();
+        self.crowded.get_or_init(|| sender);
+        receiver
+    }
+
+    /// Wakes one waiter of a line for each element, and at least one. Returns their burst if they are several.
+    pub(crate) fn begin_burst(&self, CrowdedLine { key, place }: &CrowdedLine, elements: usize) -> Option<Burst> {
+        let state = self.lock();
+        let oldest = state.line(key, place).next()?;
+        if elements < 2 || oldest.is_in_burst() {
+            oldest.pass_turn();
+            return None;
+        }
+
+        let (burst, seats) = Burst::new();
+        let signals = state.line(key, place).take(elements).filter(|signal| !signal.is_in_burst());
+        for (position, (signal, seat)) in signals.zip(seats).enumerate() {
+            *signal.turn() = (if position == 0 { Turn::FirstOfBurst } else { Turn::LaterInBurst }, Some(seat));
+            signal.wake();
+        }
+        Some(burst)
+    }
+
+    /// The seat of a client whose try belongs to a burst.
+    pub(crate) fn take_seat(&self, client: u64) -> Option<Seat> {
+        self.lock().clients.get(&client)?.turn().1.take()
+    }
+
+    /// Gives the next waiters of a line their turn, after one has left.
+    fn pass_turn(&self, state: &State, key: &[u8], place: &Place, was_passed: bool) {
+        let mut line = state.line(key, place);
+        let Some(oldest) = line.next() else { return };
+
+        let is_crowded = was_passed && !oldest.is_in_burst() && line.next().is_some();
+        let report =
+            |lines: &UnboundedSender<_>| lines.send(CrowdedLine { key: key.to_vec(), place: place.clone() }).is_ok();
+        if !(is_crowded && self.crowded.get().is_some_and(report)) {
+            oldest.pass_turn();
         }
     }
 
@@ -193,10 +273,10 @@ impl Default for State {
 }
 
 impl State {
-    /// Wakes the oldest waiter in the line of a place.
-    fn wake_oldest(&self, key: &[u8], (kind, line, _): &Place) {
+    /// The waiters in the line of a place, oldest first.
+    fn line(&self, key: &[u8], (kind, line, _): &Place) -> impl Iterator<Item = &Signal> {
         let places = (*kind, line.clone(), Ticket(0))..=(*kind, line.clone(), Ticket(u64::MAX));
-        self.queues.get(key).and_then(|queue| queue.range(places).next()).inspect(|(_, signal)| signal.wake());
+        self.queues.get(key).map(|queue| queue.range(places)).into_iter().flatten().map(|(_, signal)| &**signal)
     }
 }
 
@@ -204,6 +284,21 @@ impl Signal {
     fn wake(&self) {
         self.is_woken.store(true, Ordering::SeqCst);
         self.connection.wake();
+    }
+
+    fn pass_turn(&self) {
+        if let (turn @ Turn::Own, _) = &mut *self.turn() {
+            *turn = Turn::Passed;
+        }
+        self.wake();
+    }
+
+    fn is_in_burst(&self) -> bool {
+        matches!(self.turn().0, Turn::FirstOfBurst | Turn::LaterInBurst)
+    }
+
+    fn turn(&self) -> MutexGuard<'_, (Turn, Option<Seat>)> {
+        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -222,9 +317,21 @@ impl Waiter {
         is_woken
     }
 
-    /// Records that a try has found nothing, so nothing is left for the next waiter either.
-    pub(crate) fn end_turn(&mut self) {
-        self.has_turn = false;
+    /// Records a try that has got no element. Returns whether the waiter keeps its turn, because it has
+    /// [yielded](kvs_commands::Wait::is_yield) an element that is due to it next. Otherwise, nothing is left for it or
+    /// for the next waiter.
+    pub(crate) fn end_try(&mut self, has_yielded: bool) -> bool {
+        let mut turn = self.signal.turn();
+        // A seat that has arrived during this try belongs to the next one.
+        let ended = if turn.1.is_some() && self.signal.is_woken.load(Ordering::SeqCst) {
+            Turn::Own
+        } else {
+            std::mem::take(&mut *turn).0
+        };
+
+        let keeps_turn = has_yielded && ended != Turn::LaterInBurst;
+        self.has_turn &= keeps_turn;
+        keeps_turn
     }
 
     /// After `CLIENT UNBLOCK`: whether the client gets an error.
@@ -241,13 +348,14 @@ impl Drop for Waiter {
         self.waiters.consumers.fetch_sub(usize::from(self.kind == Kind::Stream), Ordering::SeqCst);
         let wakes_next =
             self.place.1 != Line::Readers && (self.has_turn || self.signal.is_woken.load(Ordering::SeqCst));
+        let was_passed = std::mem::take(&mut *self.signal.turn()).0 != Turn::Own;
         for key in &self.keys {
             let Some(queue) = state.queues.get_mut(key) else { continue };
             queue.remove(&self.place);
             if queue.is_empty() {
                 state.queues.remove(key);
             } else if wakes_next {
-                state.wake_oldest(key, &self.place);
+                self.waiters.pass_turn(&state, key, &self.place, was_passed);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod absence;
 mod applications;
+mod bursts;
 mod changes;
 mod clients;
 mod clocks;

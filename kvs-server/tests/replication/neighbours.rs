@@ -84,6 +84,15 @@ fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
             }
         };
         assert!(is_error(&refusal, "MISCONF"), "{refusal:?}");
+        // A job that was handed out still stores its result, as Celery does, but no other key beside it.
+        let (mut backend, result) = (connect(), "r".repeat(1_000));
+        assert_eq!(backend.ask(&["SETEX", "shop:celery-task-meta-1", "60", &result]), ok());
+        for (other, is_stored) in [("PUBLISH celery-task-meta-2 done", true), ("SET page 1", false)] {
+            for line in ["MULTI", &format!("SETEX celery-task-meta-2 60 {result}"), other] {
+                backend.run(line);
+            }
+            assert_eq!(is_error(&backend.run("EXEC"), "MISCONF"), !is_stored, "{other}");
+        }
         let length =
             |client: &mut Client, key| if let Number(length) = client.ask(&["LLEN", key]) { length } else { 0 };
         assert_eq!(length(&mut pool[0], "default") + length(&mut pool[0], "failed"), i64::try_from(JOBS).unwrap());

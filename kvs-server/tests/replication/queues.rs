@@ -165,7 +165,8 @@ fn only_the_leader_reports_the_depth_of_a_queue() {
     let mut running: Vec<_> = (0..MEMBERS).collect();
     let series = |running: &[usize]| running.iter().flat_map(|it| members.with(*it, queue_series)).collect::<Vec<_>>();
     for kills_leader in [true, false] {
-        poll("one member reports", || (series(&running) == [r#"length{db="0",key="waiting"} 3"#]).then_some(()));
+        let lengths = || series(&running).into_iter().filter(|line| line.starts_with("length"));
+        poll("one member reports", || lengths().eq([r#"length{db="0",key="waiting"} 3"#]).then_some(()));
         let leader = members.leader();
         let killed = running.iter().position(|member| (*member == leader) == kills_leader).unwrap();
         members.take(running.remove(killed)).kill();
@@ -174,13 +175,22 @@ fn only_the_leader_reports_the_depth_of_a_queue() {
 }
 
 #[test]
-fn every_member_has_the_depth_of_a_queue_in_its_status() {
-    let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
-    members.arguments.extend(["--queues", "waiting"]);
-    members.start_all();
-    add_jobs(&members, 0, 0..3);
-    let expected = json!([{"database": 0, "key": "waiting", "length": 3}]);
-    let status = |member| serde_json::from_str::<Value>(&members.admin(member, "/status").1).unwrap_or_default();
-    let is_reported = |member| status(member)["queues"] == expected;
-    poll("all members report the depth", || (0..MEMBERS).all(is_reported).then_some(()));
+fn every_member_has_the_depth_and_the_age_of_a_queue_also_after_its_restart() {
+    let members = Members::start();
+    command(&members, 0, &["LPUSH", "queue:mail", "a", "b", "c"]);
+    let age = |member| {
+        let status = serde_json::from_str::<Value>(&members.admin(member, "/status").1).unwrap_or_default();
+        let queue = &status["queues"][0];
+        queue["oldestJobAgeSeconds"].as_u64().filter(|_| queue["key"] == "queue:*" && queue["length"] == 3)
+    };
+    poll("all members report the age", || (0..MEMBERS).all(|member| age(member) >= Some(4)).then_some(()));
+
+    let leader = members.leader();
+    members.take(leader).kill();
+    command(&members, (leader + 1) % MEMBERS, &["SET", "elected", "1"]);
+    members.start_one(leader);
+    for member in 0..MEMBERS {
+        let first_age = poll("the member reports the age", || age(member));
+        assert!(first_age >= 4, "member {member} has {first_age} s");
+    }
 }

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod defaults;
+mod options;
+mod rq;
 
 use std::net::{Shutdown, SocketAddr};
 use std::process::Command;
@@ -205,7 +207,8 @@ fn held_jobs_return_to_their_places_after_a_kill_and_a_restore() {
             r#"returned_jobs_total{db="0",key="schedule"} 1"#,
             r#"returned_jobs_total{db="1",key="jobs"} 1"#,
         ];
-        let is_reported = || queue_series(&server).iter().filter(|line| !line.ends_with(" 0")).eq(expected);
+        let counts_holds = |line: &&String| line.contains("_jobs") && !line.ends_with(" 0");
+        let is_reported = || queue_series(&server).iter().filter(counts_holds).eq(expected);
         poll("the metrics have the jobs", || is_reported().then_some(()));
         assert_eq!([client.run("SELECT 1"), client.run("RPOP jobs")], [ok(), bulk("x")]);
     }

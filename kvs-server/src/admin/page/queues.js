@@ -1,4 +1,5 @@
-// Shows the depth of the named queues, and how it has changed while the page was open. Also shows the held jobs.
+// Shows the depth of the queues, the age of their oldest jobs, and their trend while the page was open. Also shows the
+// held jobs.
 //
 // Invariant: the history covers at most HISTORY_MS.
 
@@ -11,6 +12,8 @@ import { age, count } from "./format.js";
 const HISTORY_MS = 300_000;
 /** The trend is the change in this time. */
 const TREND_MS = 60_000;
+/** An older job is marked. */
+const LATE_SECONDS = 60;
 const [WIDTH, HEIGHT] = [100, 20];
 const ABOUT_POPS =
   "Pops are the protected ones through this server, since its start. If they stay 0 on all members, check the name. " +
@@ -43,22 +46,28 @@ export class QueueHistory {
     const rows = queues.map((queue) => {
       const name = element("span", "address", nameOf(queue));
       const depth = depthOf(queue);
-      if (depth === null) return [name, muted("unknown"), "", ""];
+      if (depth === null) return [name, muted("unknown"), "", "", ""];
       const readings = this.#readings.get(nameOf(queue)) ?? [];
       const unit = queue.undelivered !== undefined && muted(" undelivered");
-      return [name, element("span", "", count(depth), unit), trend(readings), line(readings)];
+      return [name, element("span", "", count(depth), unit), trend(readings), line(readings), oldestJob(queue)];
     });
     const causes = `it is a string${shards?.map ? ", is on another shard," : ""} or can't be read now`;
     const hasUnknown = queues.some((queue) => depthOf(queue) === null);
     return card(
       "Queues",
       [],
-      rows.length > 0 && table(["key", "waiting", "trend", ""], rows),
+      rows.length > 0 && table(["key", "waiting", "trend", "", "oldest job"], rows),
       hasUnknown && element("p", "muted", `A key is unknown if ${causes}.`),
       redeliver && table(["protected", "pops", "held", "returned", "abandoned"], redeliver.map(heldJobs)),
       redeliver && element("p", "muted", ABOUT_POPS),
     );
   }
+}
+
+/** @param {Queue} queue */
+function oldestJob({ oldestJobAgeSeconds: seconds }) {
+  if (!seconds) return "";
+  return seconds < LATE_SECONDS ? `≥ ${age(seconds)}` : dot("warn", `≥ ${age(seconds)}`);
 }
 
 /** @param {import("./status").Redelivered} named */

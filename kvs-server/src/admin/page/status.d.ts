@@ -39,6 +39,7 @@ export interface Queue {
   key: string;
   length: number | null;
   undelivered?: number;
+  oldestJobAgeSeconds?: number;
 }
 
 export interface Redelivered {

@@ -22,7 +22,7 @@ fn keys(client: &mut Client, pattern: &str) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_held(client: &mut Client, queues: &[&str]) {
+pub(super) fn assert_held(client: &mut Client, queues: &[&str]) {
     let mut expected: Vec<_> = queues.iter().map(|queue| format!("{:?}", bulk(format!("{{{queue}}}:held")))).collect();
     expected.sort();
     assert_eq!(keys(client, "*:held"), expected);
@@ -46,7 +46,7 @@ fn the_setting_adds_to_the_jobs_of_the_known_libraries_or_turns_them_off() {
         (&["--redeliver", "own"], &["queue:a", "rq:queue:a", "huey.redis.a", "mail", "own"]),
         (&["--redeliver", "none"], &[]),
         (&["--redeliver", "none,own,db0=none"], &["own", "none"]),
-        (&["--shards-count", "1"], &[]),
+        (&["--shards-count", "1"], &["queue:a", "rq:queue:a", "huey.redis.a", "mail"]),
     ];
     for (flags, held) in cases {
         let here = tempfile::tempdir().unwrap();
@@ -129,7 +129,7 @@ fn a_close_confirms_neither_an_unread_job_nor_one_of_celery() {
     assert_held(&mut client, &["mail", "celery", "queue:unread"]);
 }
 
-fn wait_for_close(mut stream: &TcpStream) {
+pub(super) fn wait_for_close(mut stream: &TcpStream) {
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
 }
 
