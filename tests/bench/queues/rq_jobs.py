@@ -19,7 +19,7 @@ PR_SET_PDEATHSIG = 1
 guide = import_guide("RQ")
 
 
-class Worker(guide.CarefulWorker):
+class Worker(rq.Worker):
     """Shortens the locks of RQ's maintenance. After a fault, they would delay it for up to 15 minutes."""
 
     def clean_registries(self):
@@ -60,7 +60,8 @@ def work():
     os.register_at_fork(after_in_child=lambda: libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
 
     # By default, RQ looks for the jobs and the scheduler of a dead worker every ten minutes.
-    worker = Worker(QUEUES, connection=store, maintenance_interval=MAINTENANCE_SECONDS, job_monitoring_interval=5)
+    intervals = {"maintenance_interval": MAINTENANCE_SECONDS, "job_monitoring_interval": 5}
+    worker = Worker(QUEUES, connection=store, worker_ttl=20, **intervals)
     say("ready")
     worker.work(with_scheduler=True, logging_level="ERROR")
 

@@ -6,9 +6,11 @@ CA_FILE is the path of a CA certificate. If it is given, the client uses TLS.
 import asyncio
 import sys
 import threading
+import time
 
 import redis
 import redis.asyncio
+from redis.cache import CacheConfig
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 PASSWORD, CA_FILE = (sys.argv[3:] + ["", ""])[:2]
@@ -143,6 +145,19 @@ async def asynchronous():
     await r.aclose()
 
 
+def client_side_cache(writer):
+    reader = redis.Redis(HOST, PORT, protocol=3, cache_config=CacheConfig(), **SECURITY)
+    assert reader.info("server")["server_name"] == "aryavarth-kvs"
+    writer.set("cached", "old")
+    assert reader.get("cached") == b"old" and reader.get_cache().size == 1
+
+    writer.set("cached", "new")
+    deadline = time.monotonic() + 30
+    while reader.get("cached") != b"new":
+        assert time.monotonic() < deadline, "the cache keeps the old value"
+        time.sleep(0.01)
+
+
 def main():
     # With the library's default, and with each protocol version.
     for version in ({}, {"protocol": 2}, {"protocol": 3}):
@@ -150,6 +165,7 @@ def main():
         for part in (commands, scans, pipelines, connection, threads):
             part(r)
     asyncio.run(asynchronous())
+    client_side_cache(r)
     r.flushdb()
     print(f"redis-py {redis.__version__}: all well")
 

@@ -1,6 +1,8 @@
-"""Shared code of the framework checks: their arguments (HOST PORT [PASSWORD]) and waiting for an expiry."""
+"""Shared code of the framework checks: their arguments (HOST PORT [PASSWORD]), and waiting for an expiry or a hold."""
 
+import contextlib
 import sys
+import threading
 import time
 
 import redis
@@ -22,3 +24,24 @@ def expires(remains, began, seconds):
         time.sleep(0.02)
     took = time.monotonic() - began
     assert took > seconds - 0.01, f"the key expired after {took:.3f} s instead of {seconds} s"
+
+
+@contextlib.contextmanager
+def held_once(queue):
+    """Checks that the block takes a job from this queue with a hold, and confirms it before it would return."""
+    store, was_held = connect(), threading.Event()
+
+    def watch_index():
+        # A queue stays in the index for some seconds after its hold.
+        while not store.hexists("kvs:redeliver", queue):
+            time.sleep(0.05)
+        was_held.set()
+
+    threading.Thread(target=watch_index, daemon=True).start()
+    yield
+    assert was_held.wait(10), f"{queue} got no hold"
+    deadline = time.monotonic() + 10
+    while store.exists(f"{{{queue}}}:held"):
+        assert time.monotonic() < deadline, f"the job of {queue} is not confirmed"
+        time.sleep(0.05)
+    assert not store.exists(queue), f"the job of {queue} came back"
