@@ -19,8 +19,8 @@ pub enum Evidence {
     Arrival,
     /// Like `Arrival`, but the client may drop its job, and then close in order.
     Stay,
-    /// The client writes this record, or pops again.
-    Record(Record),
+    /// The job's [`Record`] shows its start, or the client pops again.
+    Record,
     /// Like `Record` if the client's next request reads the job, and otherwise like `Arrival`.
     RecordIfRead(Record),
 }
@@ -52,7 +52,7 @@ impl<'a> Popped<'a> {
             && let Some(record) = Record::of(queue, element)
         {
             let is_of_rq = is_recognized || Namespaced::of(queue).is_some_and(Namespaced::is_usual_for_rq);
-            return if is_of_rq && names_several { Evidence::Record(record) } else { Evidence::RecordIfRead(record) };
+            return if is_of_rq && names_several { Evidence::Record } else { Evidence::RecordIfRead(record) };
         }
         let is_of_worker = names_several || !is_recognized;
         if is_of_worker && libraries::may_be_dropped(element) { Evidence::Stay } else { Evidence::Arrival }

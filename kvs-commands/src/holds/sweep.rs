@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::layout::{INDEX, Place, Queue, Receipt};
+use super::libraries::Namespaced;
 use super::record::Record;
 use crate::args::{Args, Key, Keys, NO_KEY};
 use crate::draft::Draft;
@@ -16,6 +17,8 @@ use crate::value::{Failure, OK, Result, Value};
 const QUEUES_OF_PAGE: usize = 64;
 /// A page has at most this many holds of one queue. The others show when these have ended.
 const HOLDS_OF_QUEUE: u64 = 10_000;
+/// A page shows whether RQ has started a job for at most this many holds of one queue.
+const RECORDS_OF_QUEUE: usize = 256;
 const COMPUTED: Keys = NO_KEY.and_computed();
 
 pub(crate) const LIST_HOLDS: &Row = &row("listholds cursor", 2, READ, COMPUTED, list_holds, "Lists holds.");
@@ -39,6 +42,9 @@ pub struct Holds {
     /// The queue.
     pub queue: Queue,
     fields: Vec<String>,
+    /// The fields of the jobs whose [`Record`] shows their start.
+    #[serde(default)]
+    started: Vec<String>,
     /// The number of jobs that are held.
     pub held: u64,
     /// The number of jobs that have returned since the queue has entered the index.
@@ -84,6 +90,11 @@ impl Holds {
         self.fields.iter().map(|field| Receipt { queue: self.queue.clone(), field: field.clone() })
     }
 
+    /// The receipts of the jobs that their workers have started.
+    pub fn started(&self) -> impl Iterator<Item = Receipt> {
+        self.started.iter().map(|field| Receipt { queue: self.queue.clone(), field: field.clone() })
+    }
+
     /// The keys in which the store keeps jobs of the queue. A hash with other fields belongs to a client.
     pub fn used_keys(&self) -> impl Iterator<Item = Vec<u8>> {
         let has_only_holds = self.held > 0 && self.fields.len() as u64 == self.held.min(HOLDS_OF_QUEUE);
@@ -116,7 +127,22 @@ impl Holds {
             Some(Kind::SortedSet) => draft.sorted_set(&abandoned_key)?.len(),
             _ => 0,
         };
-        Ok(Self { queue, fields, held, returned: returns(draft, args, name)?, abandoned })
+        Ok(Self { queue, fields, started: Vec::new(), held, returned: returns(draft, args, name)?, abandoned })
+    }
+
+    fn with_started(mut self, draft: &mut Draft, args: &Args) -> Result<Self> {
+        let may_be_of_rq = |field: &&String| {
+            matches!(Place::of(field.as_bytes()), Some(Place::Left)) && Namespaced::of(&self.queue.name).is_some()
+        };
+        for field in self.fields.iter().filter(may_be_of_rq).take(RECORDS_OF_QUEUE) {
+            let job = draft.hash(&args.computed_key(&self.queue.held())?)?.get(field.as_bytes())?;
+            if let Some(record) = job.and_then(|job| Record::of(&self.queue.name, &job))
+                && record.has_left_queue(self.queue.database, draft)?
+            {
+                self.started.push(field.clone());
+            }
+        }
+        Ok(self)
     }
 }
 
@@ -124,7 +150,8 @@ impl Holds {
 fn list_holds(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let cursor = number(args.word());
     let (listed, next) = draft.hash(&args.computed_key(INDEX)?)?.scan(cursor, QUEUES_OF_PAGE)?;
-    let queues = listed.iter().map(|(name, _)| Holds::read(draft, &args, name)).collect::<Result<_>>()?;
+    let read = |(name, _): &(Vec<u8>, _)| Holds::read(draft, &args, name)?.with_started(draft, &args);
+    let queues = listed.iter().map(read).collect::<Result<_>>()?;
     Ok(to_reply(&Page { queues, next }))
 }
 

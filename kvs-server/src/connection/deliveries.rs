@@ -4,7 +4,7 @@
 //! | the job came from | evidence |
 //! |---|---|
 //! | a pop | TCP has acknowledged the reply, and the client sends more, or has not reset the connection after [`CONFIRM_AFTER`] |
-//! | a pop of RQ | the client [records](Record) the job, or pops again, with no error before it |
+//! | a pop of RQ | the client pops again, with no error before it. Otherwise, a pass over the holds finds the job's [`Record`] |
 //! | a *poll*, which is a script that takes a scheduled job | the next push or poll succeeds, with no error before it |
 //!
 //! Invariants:
@@ -71,8 +71,6 @@ enum Step {
     Push {
         input_bytes: u64,
     },
-    /// Writes the record of this job.
-    Record(Receipt),
 }
 
 /// The kind of request that has taken a job.
@@ -88,7 +86,7 @@ enum Source {
 struct Delivery {
     receipt: Receipt,
     source: Source,
-    /// How RQ would record the job. For another source than RQ, the client's next request has yet to show whether it is RQ.
+    /// Where RQ would record the job, until the client's next request has shown whether it is RQ.
     record: Option<Record>,
     /// Where the reply ends in the connection's output.
     reply_end: u64,
@@ -137,11 +135,7 @@ impl Deliveries {
     pub(super) fn expect_evidence(&mut self, number: u64, request: &Request) {
         let commands = request.commands();
         self.identify_client(commands);
-
-        let is_written = |record: &Record| commands.iter().any(|command| record.is_written_by(command));
-        if let Some(delivery) = self.unrecorded.iter().find(|it| it.record.as_ref().is_some_and(is_written)) {
-            self.pending.push_back((number, Step::Record(delivery.receipt.clone())));
-        } else if !self.polled.is_empty() && commands.iter().any(|command| command.row.pushes_job()) {
+        if !self.polled.is_empty() && commands.iter().any(|command| command.row.pushes_job()) {
             self.pending.push_back((number, Step::Push { input_bytes: self.received_bytes }));
         }
     }
@@ -162,7 +156,7 @@ impl Deliveries {
         delivery.record.take_if(|record| !commands.iter().any(|command| record.is_read_by(command)));
 
         if let Some(delivery) = self.popped.pop_back_if(|delivery| delivery.record.is_some()) {
-            self.unrecorded.push_back(Delivery { source: Source::PopOfRq, ..delivery });
+            self.unrecorded.push_back(Delivery { source: Source::PopOfRq, record: None, ..delivery });
         }
     }
 
@@ -193,12 +187,8 @@ impl Deliveries {
                 self.confirm_polled(input_bytes, usize::MAX);
                 self.encoded.extend(receipt.map(|receipt| (receipt, Source::Poll, None)));
             }
-            Some(Step::Push { .. } | Step::Record(_)) if is_failed_transaction(reply) => self.give_up_passed_jobs(),
+            Some(Step::Push { .. }) if is_failed_transaction(reply) => self.give_up_passed_jobs(),
             Some(Step::Push { input_bytes }) => self.confirm_polled(input_bytes, 1),
-            Some(Step::Record(recorded)) => {
-                self.unrecorded.retain(|delivery| delivery.receipt != recorded);
-                self.redelivery.confirm(recorded);
-            }
             Some(Step::Pop { .. }) | None => {}
         }
     }
@@ -213,7 +203,7 @@ impl Deliveries {
         let (source, record) = match popped.evidence() {
             Evidence::Arrival => (Source::Pop, None),
             Evidence::Stay => (Source::FragilePop, None),
-            Evidence::Record(record) => (Source::PopOfRq, Some(record)),
+            Evidence::Record => (Source::PopOfRq, None),
             Evidence::RecordIfRead(record) => (Source::Pop, Some(record)),
         };
         self.encoded.push((receipt, source, record));
@@ -344,9 +334,8 @@ impl Deliveries {
 
     /// Whether a shutdown should go on serving the connection, so that its jobs don't run twice.
     pub(super) fn awaits_evidence(&self, is_blocked: bool) -> bool {
-        let has_jobs = !self.popped.is_empty() || !self.unrecorded.is_empty() || !self.polled.is_empty();
-        let takes_job = |step: &Step| matches!(step, Step::Pop { .. } | Step::Poll { .. });
-        let may_get_job = !is_blocked && self.pending.iter().any(|(_, step)| takes_job(step));
+        let has_jobs = !self.popped.is_empty() || !self.polled.is_empty();
+        let may_get_job = !is_blocked && self.pending.iter().any(|(_, step)| !matches!(step, Step::Push { .. }));
         has_jobs && self.stay_until.is_some() || may_get_job
     }
 
