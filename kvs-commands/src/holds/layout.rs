@@ -30,6 +30,28 @@ impl Queue {
     }
 }
 
+/// The value of a queue in the index: a number, with a `+` before it or without.
+#[derive(Default)]
+pub(super) struct IndexEntry {
+    /// How many jobs have returned to the queue.
+    pub(super) returned: u64,
+    /// Whether the store has created the key of its abandoned jobs. Otherwise, a key with that name may be a client's.
+    pub(super) has_own_abandoned: bool,
+}
+
+impl IndexEntry {
+    pub(super) fn of(value: &[u8]) -> Self {
+        let returned = str::from_utf8(value).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0);
+        Self { returned, has_own_abandoned: value.starts_with(b"+") }
+    }
+}
+
+impl fmt::Display for IndexEntry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}{}", if self.has_own_abandoned { "+" } else { "" }, self.returned)
+    }
+}
+
 /// Identifies one hold. The receipts of a queue sort in the order of their pops.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Receipt {

@@ -2,8 +2,11 @@
 //!
 //! Invariant: the table has only requests that take a job. A semaphore's token that returned would give a lock two holders.
 
+use std::collections::BTreeMap;
+
 use kvs_engine::Kind;
 use kvs_protocol::queues::{queue_of_abandoned, stands_for};
+use serde_json::value::RawValue;
 
 use crate::command::Command;
 use crate::row::{QueueUse, ScriptName};
@@ -11,11 +14,11 @@ use crate::row::{QueueUse, ScriptName};
 // Its scripts take a scheduled job, with `ZRANGEBYSCORE` until version 7.0, and then with `ZRANGE`.
 const SIDEKIQ: Library = Library {
     requests: &[
-        Pattern::ListPop { prefix: "queue:" },
+        Pattern::ListPop { name: "queue:*" },
         Pattern::Script { sha1: "f4a8a5467f9f4697a26fdfb839476b9ee52e897c", source_bytes: 180 },
         Pattern::Script { sha1: "000a4c2f82df69db1780053377a2c9b0741570e0", source_bytes: 184 },
     ],
-    content: Some(&[r#""jid""#, r#""class""#]),
+    content: Some(&[&["jid"], &["class"]]),
     names: &["queue:*", "schedule", "retry"],
     namespace: None,
 };
@@ -24,13 +27,13 @@ const SIDEKIQ: Library = Library {
 // messages have no header `task`.
 const CELERY: Library = Library {
     requests: &[Pattern::ListPopBeside { mark: "\x06\x16", except: ".pidbox" }],
-    content: Some(&[r#""delivery_tag""#, r#""task""#]),
+    content: Some(&[&["properties", "delivery_tag"], &["headers", "task"]]),
     names: &["celery*"],
     namespace: None,
 };
 
 const RQ: Library = Library {
-    requests: &[Pattern::ListPop { prefix: "rq:queue:" }],
+    requests: &[Pattern::ListPop { name: "rq:queue:*" }],
     content: None,
     names: &["rq:queue:*"],
     namespace: Some(Namespace { usual: "rq", may_block: true, has_workers_per_queue: true }),
@@ -44,14 +47,14 @@ const RESQUE: Library = Library {
 };
 
 const HUEY: Library = Library {
-    requests: &[Pattern::AnyPop { prefix: "huey.redis." }],
+    requests: &[Pattern::AnyPop { name: "huey.redis.*" }],
     content: None,
     names: &["huey.redis.*"],
     namespace: None,
 };
 
 const TASKIQ: Library =
-    Library { requests: &[Pattern::ListPop { prefix: "taskiq" }], content: None, names: &["taskiq*"], namespace: None };
+    Library { requests: &[Pattern::ListPop { name: "taskiq" }], content: None, names: &["taskiq"], namespace: None };
 
 const LIBRARIES: [&Library; 6] = [&SIDEKIQ, &CELERY, &RQ, &RESQUE, &HUEY, &TASKIQ];
 
@@ -70,20 +73,20 @@ const PRIORITY_SET_END: &[u8] = b":prioritized";
 struct Library {
     /// The requests that take its jobs.
     requests: &'static [Pattern],
-    /// The texts that each of its jobs contains. They identify a job in `BLPOP` or `BRPOP` of any key.
-    content: Option<&'static [&'static str]>,
+    /// The paths of the JSON fields that each of its jobs has. They identify a job in `BLPOP` or `BRPOP` of any key.
+    content: Option<&'static [&'static [&'static str]]>,
     /// Its usual queues, written as in the setting `redeliver`.
     names: &'static [&'static str],
     namespace: Option<Namespace>,
 }
 
 enum Pattern {
-    /// `BLPOP` or `BRPOP` of a key with this prefix.
-    ListPop { prefix: &'static str },
+    /// `BLPOP` or `BRPOP` of a key for which this name stands.
+    ListPop { name: &'static str },
     /// `BLPOP` or `BRPOP` of any key, if one of its keys contains `mark`. Leaves out the keys that contain `except`.
     ListPopBeside { mark: &'static str, except: &'static str },
-    /// Any pop of one element from a key with this prefix.
-    AnyPop { prefix: &'static str },
+    /// Any pop of one element from such a key.
+    AnyPop { name: &'static str },
     /// A call of this script. Its length saves the digest of other scripts.
     Script { sha1: &'static str, source_bytes: usize },
 }
@@ -119,10 +122,9 @@ impl<'a> Namespaced<'a> {
 }
 
 impl Namespace {
-    /// Whether the prefix is the usual one, as in `rq`, `shop:rq` or `rq:shop`.
+    /// Whether the usual prefix is a word of this one, as in `rq`, `shop:rq` or `rq-shop`.
     fn is_usual(&self, key: Namespaced) -> bool {
-        let usual = self.usual.as_bytes();
-        key.prefix.ends_with(usual) || key.prefix.strip_prefix(usual).is_some_and(|rest| rest.starts_with(b":"))
+        key.prefix.split(|byte| !byte.is_ascii_alphanumeric()).any(|word| word == self.usual.as_bytes())
     }
 
     fn workers(&self, Namespaced { prefix, name }: Namespaced) -> Vec<u8> {
@@ -137,9 +139,14 @@ impl Library {
         self.namespace.as_ref().filter(|namespace| pops_left && (namespace.may_block || !command.may_block()))
     }
 
-    fn has_content(&self, element: &[u8]) -> bool {
-        let has_texts = |texts: &[&str]| texts.iter().all(|text| contains(element, text));
-        element.starts_with(b"{") && self.content.is_some_and(has_texts)
+    /// Whether an element has the names of the library's fields anywhere. This is much cheaper than parsing it.
+    fn resembles_job(&self, element: &[u8]) -> bool {
+        let has_names = |paths: &[&[&str]]| paths.iter().copied().flatten().all(|name| contains(element, name));
+        element.starts_with(b"{") && self.content.is_some_and(has_names)
+    }
+
+    fn is_job(&self, element: &[u8]) -> bool {
+        self.resembles_job(element) && self.content.into_iter().flatten().all(|path| has_field(element, path))
     }
 
     fn usual_name(&self, key: &[u8]) -> Option<&'static str> {
@@ -156,15 +163,15 @@ impl Pattern {
             queues.extend(command.key_positions().filter(|position| test(command.word(*position))));
         };
         match (self, command.row.script) {
-            (Self::ListPop { prefix }, None) if is_list_pop(command) => {
-                add_keys_with(&|key| key.starts_with(prefix.as_bytes()));
+            (Self::ListPop { name }, None) if is_list_pop(command) => {
+                add_keys_with(&|key| stands_for(name, key));
             }
             (Self::ListPopBeside { mark, except }, None)
                 if is_list_pop(command) && keys(command).any(|key| contains(key, mark) && !has_tokens(key)) =>
             {
                 add_keys_with(&|key| !contains(key, except));
             }
-            (Self::AnyPop { prefix }, None) => add_keys_with(&|key| key.starts_with(prefix.as_bytes())),
+            (Self::AnyPop { name }, None) => add_keys_with(&|key| stands_for(name, key)),
             (Self::Script { sha1, source_bytes }, Some(form))
                 if is_script(form, command.word(1), sha1, *source_bytes) =>
             {
@@ -224,7 +231,7 @@ pub(super) fn may_take_unusual_job(command: &Command, key: &[u8]) -> bool {
 /// Whether the content of a popped element shows that it is a job. A pop that does not block is no evidence, because
 /// an administrator removes a bad job that way.
 pub(super) fn is_job(command: &Command, element: &[u8]) -> bool {
-    is_list_pop(command) && LIBRARIES.iter().any(|library| library.has_content(element))
+    is_list_pop(command) && LIBRARIES.iter().any(|library| library.is_job(element))
 }
 
 /// The keys of the sets of workers that would make each element of this key a job.
@@ -236,7 +243,7 @@ pub(super) fn worker_sets(command: &Command, key: &[u8]) -> impl Iterator<Item =
 /// Whether the worker of this job may drop it, and then close its connection in order. Celery does so if it fails to
 /// record the job through its second connection.
 pub(super) fn may_be_dropped(job: &[u8]) -> bool {
-    CELERY.has_content(job)
+    CELERY.resembles_job(job)
 }
 
 /// Whether a key has tokens, which are never held.
@@ -255,6 +262,12 @@ fn keys(command: &Command) -> impl Iterator<Item = &[u8]> {
 
 fn contains(bytes: &[u8], part: &str) -> bool {
     memchr::memmem::find(bytes, part.as_bytes()).is_some()
+}
+
+fn has_field(json: &[u8], path: &[&str]) -> bool {
+    let Some((name, rest)) = path.split_first() else { return true };
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
+    fields.get(*name).is_some_and(|value| has_field(value.get().as_bytes(), rest))
 }
 
 fn is_script(form: ScriptName, word: &[u8], sha1: &str, source_bytes: usize) -> bool {

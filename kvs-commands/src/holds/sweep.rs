@@ -4,7 +4,7 @@ use kvs_engine::{Kind, Outcome};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{INDEX, Place, Queue, Receipt};
+use super::layout::{INDEX, IndexEntry, Place, Queue, Receipt};
 use super::libraries::Namespaced;
 use super::record::Record;
 use crate::args::{Args, Key, Keys, NO_KEY};
@@ -51,6 +51,9 @@ pub struct Holds {
     pub returned: u64,
     /// The number of jobs that no longer return.
     pub abandoned: u64,
+    /// See [`IndexEntry::has_own_abandoned`].
+    #[serde(default)]
+    has_own_abandoned: bool,
 }
 
 /// What has become of a job that was due to return.
@@ -98,7 +101,7 @@ impl Holds {
     /// The keys in which the store keeps jobs of the queue. A hash with other fields belongs to a client.
     pub fn used_keys(&self) -> impl Iterator<Item = Vec<u8>> {
         let has_only_holds = self.held > 0 && self.fields.len() as u64 == self.held.min(HOLDS_OF_QUEUE);
-        let has_abandoned = self.abandoned > 0 && self.returned > 0;
+        let has_abandoned = self.abandoned > 0 && self.has_own_abandoned;
         has_only_holds.then(|| self.queue.held()).into_iter().chain(has_abandoned.then(|| self.queue.abandoned()))
     }
 
@@ -127,7 +130,8 @@ impl Holds {
             Some(Kind::SortedSet) => draft.sorted_set(&abandoned_key)?.len(),
             _ => 0,
         };
-        Ok(Self { queue, fields, started: Vec::new(), held, returned: returns(draft, args, name)?, abandoned })
+        let IndexEntry { returned, has_own_abandoned } = index_entry(draft, args, name)?;
+        Ok(Self { queue, fields, started: Vec::new(), held, returned, abandoned, has_own_abandoned })
     }
 
     fn with_started(mut self, draft: &mut Draft, args: &Args) -> Result<Self> {
@@ -171,14 +175,20 @@ fn return_hold(draft: &mut Draft, mut args: Args) -> Result<Value> {
 
     let key = args.computed_key(&queue.name)?;
     let former_kind = if matches!(place, Place::Score(_)) { Kind::SortedSet } else { Kind::List };
-    if abandons || draft.kind(&key)?.is_some_and(|kind| kind != former_kind) {
-        put(draft, &args.computed_key(&queue.abandoned())?, &job, place)?;
-        return Ok(to_reply(&Fate::Abandoned));
-    }
-    put(draft, &key, &job, place)?;
-    let returned = returns(draft, &args, &queue.name)?.saturating_add(1);
-    draft.hash(&args.computed_key(INDEX)?)?.insert(&queue.name, returned.to_string().as_bytes())?;
-    Ok(to_reply(&Fate::Returned))
+    let mut entry = index_entry(draft, &args, &queue.name)?;
+    let fate = if abandons || draft.kind(&key)?.is_some_and(|kind| kind != former_kind) {
+        let aside = queue.abandoned();
+        let aside = args.computed_key(&aside)?;
+        entry.has_own_abandoned |= !draft.exists(&aside)?;
+        put(draft, &aside, &job, place)?;
+        Fate::Abandoned
+    } else {
+        put(draft, &key, &job, place)?;
+        entry.returned = entry.returned.saturating_add(1);
+        Fate::Returned
+    };
+    draft.hash(&args.computed_key(INDEX)?)?.insert(&queue.name, entry.to_string().as_bytes())?;
+    Ok(to_reply(&fate))
 }
 
 /// `INDEXQUEUE key`. Adds a queue with holds to the index, and removes an [unused](Holds::is_unused) one.
@@ -215,9 +225,8 @@ fn put(draft: &mut Draft, key: &Key, job: &[u8], place: Place) -> Result<()> {
     draft.notify(class, event, key.stored())
 }
 
-/// How many jobs have returned to a queue.
-fn returns(draft: &mut Draft, args: &Args, name: &[u8]) -> Result<u64> {
-    Ok(draft.hash(&args.computed_key(INDEX)?)?.get(name)?.map_or(0, |digits| number(&digits)))
+fn index_entry(draft: &mut Draft, args: &Args, name: &[u8]) -> Result<IndexEntry> {
+    Ok(draft.hash(&args.computed_key(INDEX)?)?.get(name)?.map(|value| IndexEntry::of(&value)).unwrap_or_default())
 }
 
 fn number(digits: &[u8]) -> u64 {
@@ -233,4 +242,39 @@ fn from_reply<T: DeserializeOwned>(outcome: Outcome) -> Result<T> {
     // The first line has the length.
     let json = reply.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
     serde_json::from_slice(json).map_err(Failure::invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::Batch;
+    use crate::testing::connection::{Connection, Route};
+    use crate::testing::host::{Store, run_batch};
+
+    #[test]
+    fn a_key_of_abandoned_jobs_is_used_only_if_the_store_has_created_it() {
+        let store = Store::new();
+        let scripts = || Arc::clone(&store.scripts);
+        let run = |line: &str| {
+            let crate::Request::Command(command) = Connection::new(&store, Route::Direct).accept_line(line).request
+            else {
+                panic!("not a command: {line}")
+            };
+            run_batch(&store.engine, Batch::of_command(command, kvs_protocol::resp::Version::Two, scripts())).unwrap();
+        };
+        run("RPUSH {cart}:abandoned alice");
+        for name in ["cart", "mail"] {
+            for abandons in [false, true, false] {
+                run(&format!("HSET {{{name}}}:held 1:1:1:left job"));
+                let receipt = Receipt { queue: Queue { database: 0, name: name.into() }, field: "1:1:1:left".into() };
+                run_batch(&store.engine, Batch::return_hold(&receipt, abandons, scripts())).unwrap();
+            }
+        }
+
+        let page = Page::of(run_batch(&store.engine, Batch::list_holds(0, 0, scripts())).unwrap()).unwrap();
+        assert_eq!(page.queues.iter().map(|holds| holds.returned).collect::<Vec<_>>(), [2, 2]);
+        assert_eq!(page.queues.iter().flat_map(Holds::used_keys).collect::<Vec<_>>(), [b"{mail}:abandoned"]);
+    }
 }

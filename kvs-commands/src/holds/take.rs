@@ -17,7 +17,7 @@ use crate::draft::Draft;
 use crate::encoding::to_outcome;
 use crate::rights::UNLIMITED;
 use crate::row::QueueUse;
-use crate::value::{Result, Value};
+use crate::value::{Failure, Result, Value};
 
 impl Command {
     /// Whether the command pops one element, or is a script that may fetch.
@@ -125,7 +125,7 @@ pub(crate) fn finish(command: &Command, result: Result<Value>, draft: &mut Draft
     let (Some(hold), Ok(reply)) = (command.hold.as_deref(), &result) else { return to_outcome(result, version) };
     let Ok(Some(job)) = job_of(command, hold, reply, draft) else { return to_outcome(result, version) };
 
-    // If a client has used the name of the hash for another type, the worker still gets its job.
+    // If a client has used the name of the hash for its own data, the worker still gets its job.
     match draft.atomically(|draft| keep(job, hold.id, draft)) {
         Ok(receipt) => receipt.attach_to(to_outcome(result, version)),
         Err(_) => to_outcome(result, version),
@@ -168,11 +168,17 @@ fn keep(Job { database, queue, content, place }: Job, id: u64, draft: &mut Draft
     // The index belongs to the server, and no token with `keys` permits it.
     draft.rights = &UNLIMITED;
     draft.may_use_reserve(true);
-    draft.hash(&Key::new(queue.database, &queue.held()))?.insert(receipt.field.as_bytes(), content)?;
     let mut index = draft.hash(&Key::new(queue.database, INDEX))?;
-    if index.get(&queue.name)?.is_none() {
+    let is_first = index.get(&queue.name)?.is_none();
+    if is_first {
         index.insert(&queue.name, b"0")?;
     }
+
+    let mut held = draft.hash(&Key::new(queue.database, &queue.held()))?;
+    if is_first && held.fields(0..held.len().min(1))?.iter().any(|field| Place::of(field).is_none()) {
+        return Err(Failure::invalid("the hash belongs to a client"));
+    }
+    held.insert(receipt.field.as_bytes(), content)?;
     Ok(receipt)
 }
 

@@ -98,7 +98,7 @@ fn the_leader_gets_the_rules_only_for_a_command_that_finds_its_keys_later() {
 
 #[test]
 fn a_key_has_the_rights_of_a_queue_only_if_the_store_keeps_jobs_there() {
-    let (job_keys, now) = (std::sync::Arc::<JobKeys>::default(), Instant::now());
+    let (job_keys, now) = (Arc::<JobKeys>::default(), Instant::now());
     job_keys.set_queues(|database, key| database == 0 && matches!(key, b"mail" | b"video"));
     job_keys.set_used([(0, b"{maps}:held".to_vec())].into_iter(), now);
     let rights = rights(r#"{"keys": ["ma*", "{cart}:*", "kvs:*"]}"#);

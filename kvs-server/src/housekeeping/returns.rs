@@ -68,6 +68,7 @@ impl Sweeper<'_> {
         let used_keys = queues.iter().flat_map(|holds| holds.used_keys().map(|key| (holds.queue.database, key)));
         self.shared.handler.scripts().job_keys.set_used(used_keys, Instant::now());
 
+        queues.iter().for_each(|holds| self.shared.handler.waiting().changed_queues.recognize(&holds.queue));
         let started = queues.iter().flat_map(Holds::started);
         for receipt in started.filter(|receipt| receipt.owner() == Some(self.redelivery.owner)) {
             self.redelivery.confirm(receipt);

@@ -17,9 +17,7 @@ use kvs_protocol::status::{HeldJobs, Redelivered};
 use super::catalogue::{QUEUE_ABANDONED, QUEUE_HELD, QUEUE_PROTECTED, QUEUE_RETURNED, QUEUE_UNHELD};
 use super::queues::{MAX_AGE, label};
 use super::registry::Builder;
-use crate::settings::queues::{Queues, covers};
-
-const OTHER_QUEUES: &str = "*";
+use crate::settings::queues::{OTHER_QUEUES, Queues, covers};
 
 #[derive(Default)]
 pub(crate) struct HoldMetrics {

@@ -11,6 +11,9 @@ use kvs_protocol::secrets::shown;
 const MAX_QUEUES: usize = 64;
 const MAX_KEY_CHARS: usize = 256;
 
+/// In the metrics, the name of all queues that have neither a usual name nor one of a setting.
+pub(crate) const OTHER_QUEUES: &str = "*";
+
 /// The database and the key of each queue.
 pub(crate) type Queues = BTreeSet<(u8, String)>;
 

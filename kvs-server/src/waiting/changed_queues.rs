@@ -1,14 +1,14 @@
 //! `ChangedQueues` collects the queues that have changed since their last measurement. It takes the keys with a library's
-//! usual name or with a name of `redeliver`, so that no setting has to list them.
+//! usual name or with a name of `redeliver`, and those whose jobs were held, so that no setting has to list them.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
-use kvs_commands::holds::{has_waiting_jobs, usual_name};
+use kvs_commands::holds::{Queue, has_waiting_jobs, usual_name};
 use kvs_engine::Kind;
-use kvs_engine::database::split;
+use kvs_engine::database::{split, stored_key};
 
-use crate::settings::queues::{Queues, covers};
+use crate::settings::queues::{OTHER_QUEUES, Queues, covers};
 
 /// At most this many queues with jobs are measured. Each costs a read in every second.
 pub(crate) const MAX_QUEUES: usize = 1024;
@@ -17,6 +17,8 @@ pub(crate) const MAX_QUEUES: usize = 1024;
 pub(crate) struct ChangedQueues {
     /// The setting `redeliver`.
     names: OnceLock<Queues>,
+    /// The stored keys of the other queues whose jobs were held since the start of this server.
+    recognized: RwLock<BTreeSet<Vec<u8>>>,
     /// The stored keys. The lock is never held during I/O.
     keys: Mutex<BTreeSet<Vec<u8>>>,
 }
@@ -30,7 +32,25 @@ impl ChangedQueues {
     pub(crate) fn name_of(&self, stored_key: &[u8]) -> Option<&str> {
         let (database, key) = split(stored_key);
         let named = self.names.get().into_iter().flatten().find(|name| covers(name, database, key));
-        named.map(|(_, name)| name.as_str()).or_else(|| usual_name(key))
+        named.map(|(_, name)| name.as_str()).or_else(|| usual_name(key)).or_else(|| {
+            let recognized = self.recognized.read().unwrap_or_else(PoisonError::into_inner);
+            recognized.contains(stored_key).then_some(OTHER_QUEUES)
+        })
+    }
+
+    /// Records a queue that has had a hold.
+    pub(crate) fn recognize(&self, queue: &Queue) {
+        let key = stored_key(queue.database, &queue.name);
+        if self.name_of(&key).is_some() {
+            return;
+        }
+        let mut recognized = self.recognized.write().unwrap_or_else(PoisonError::into_inner);
+        if recognized.len() < MAX_QUEUES {
+            recognized.insert(key.to_vec());
+        }
+        drop(recognized);
+        // Its measurement shows whether it has another type.
+        self.record(&key, Kind::List);
     }
 
     /// Records a key of any name.

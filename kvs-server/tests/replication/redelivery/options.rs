@@ -7,13 +7,14 @@ use kvs_testing::resp::{Client, error};
 
 use super::defaults::{assert_held, wait_for_close};
 use super::{list, run_and_reset, settle, wait_for};
+use crate::replication::group::poll;
 use crate::replication::stores::on_each_store;
-use crate::support::Process;
+use crate::support::{Process, queue_series};
 
 const OF_SIDEKIQ: &str = r#"{"class":"Mail","args":[],"jid":"1"}"#;
 const OF_CELERY: &str = r#"{"headers": {"task": "mail"}, "properties": {"delivery_tag": "1"}}"#;
 const OF_RESQUE: &str = r#"{"class":"Mail","args":[]}"#;
-const RPC_REPLY: &str = r#"{"jid":"1","status":"done"}"#;
+const RPC_REPLY: &str = r#"{"status":"done","job":{"jid":"1","class":"Mail"}}"#;
 
 /// Each pop with its element. The first key of the pop gets the element.
 const JOBS: [(&str, &str); 13] = [
@@ -31,7 +32,9 @@ const JOBS: [(&str, &str); 13] = [
     ("BZPOPMIN huey.redis.blocking 0", "job"),
     ("ZPOPMIN huey.redis.polled 1", "job"),
 ];
-const OTHERS: [(&str, &str); 10] = [
+const OTHERS: [(&str, &str); 12] = [
+    ("BLPOP taskiq_lock 0", "1"),
+    ("BLPOP torq:queue:tokens 0", "1"),
     ("BLPOP SEMAPHORE:queue:mail:AVAILABLE 0", "0"),
     ("LPOP own:queue:mail", OF_RESQUE),
     ("BLPOP bank:queue:a bank:queue:b 0", "id"),
@@ -112,4 +115,20 @@ fn a_pop_by_hand_gets_its_job_once() {
 
     settle(&mut client);
     assert_held(&mut client, &["mail"]);
+}
+
+#[test]
+fn a_recognized_queue_is_measured_and_leaves_the_hash_of_a_client_alone() {
+    let here = tempfile::tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    let mut client = Client::connect(server.addr);
+    client.run("HSET {seat}:held by ann");
+    for queue in ["seat", "mail"] {
+        client.ask(&["LPUSH", queue, OF_SIDEKIQ, OF_SIDEKIQ]);
+        run_and_reset(server.addr, &[&format!("BRPOP {queue} 0")]);
+    }
+
+    assert_eq!(client.run("HKEYS {seat}:held"), list(&["by"]));
+    let length = r#"length{db="0",key="*"} 1"#.to_owned();
+    poll("the held queue has a length", || queue_series(&server).contains(&length).then_some(()));
 }
