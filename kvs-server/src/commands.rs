@@ -14,7 +14,10 @@ mod data_dir;
 #[cfg(feature = "replication")]
 pub(crate) mod history;
 mod inspect;
+mod losses;
 mod own_key;
+mod program;
+mod rdb;
 #[cfg(feature = "replication")]
 mod recover;
 mod repair;
@@ -73,11 +76,11 @@ pub enum Command {
         after_help = "Examples:\n  kvs-server recover --data-dir kvs\n  kvs-server recover --data-dir /var/lib/kvs/data"
     )]
     Recover(recover::Recover),
-    /// Print all entries as JSON lines, which `kvs-client import` reads
+    /// Print all entries as JSON lines, which `kvs-client import` reads, or as an RDB file for Redis
     ///
     /// If the output goes to a new file, only the file's owner can read it.
     #[command(
-        after_help = "Examples:\n  kvs-server dump --data-dir kvs > all.jsonl\n  kvs-server dump --prefix user/ | kvs-client import -"
+        after_help = "Examples:\n  kvs-server dump --data-dir kvs > all.jsonl\n  kvs-server dump --prefix user/ | kvs-client import -\n  kvs-server dump --data-dir /backups/monday --format rdb --target valkey > dump.rdb"
     )]
     Dump(inspect::Dump),
     /// Print keys as JSON lines, in no particular order

@@ -28,10 +28,10 @@ pub enum ServerError {
     #[error("{0}")]
     Configuration(String),
 
-    /// A dump has printed all that it can, but is not whole. The user must make a backup, or accept the loss.
-    #[error("{description}; a backup has them; to succeed anyway, add --accept-loss {loss}")]
+    /// A dump has printed all that it can, but is not whole. The user must follow the advice, or accept the loss.
+    #[error("{description}; to succeed anyway, add --accept-loss {loss}")]
     IncompleteDump {
-        /// What is missing.
+        /// What is missing, and how to get a whole copy.
         description: String,
         /// The value of `--accept-loss` for it.
         loss: String,

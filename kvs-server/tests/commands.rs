@@ -54,7 +54,7 @@ fn lines(text: &str) -> BTreeMap<String, Value> {
 }
 
 /// Corrupts the store's only segment by flipping a bit in the byte after `text`.
-fn damage(directory: &Path, text: &str) -> PathBuf {
+pub(crate) fn damage(directory: &Path, text: &str) -> PathBuf {
     let path = directory.join("00000001.log");
     let mut bytes = fs::read(&path).unwrap();
     let place = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();

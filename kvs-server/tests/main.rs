@@ -24,6 +24,7 @@ mod ownership;
 mod pool;
 mod protocol_document;
 mod queue_depth;
+mod rdb_files;
 mod redis_compatibility;
 mod replication;
 mod requests;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
-use kvs_engine::{Backend, Error, KvStore, Limits, Options};
+use kvs_engine::{Backend, Clock, Error, KvStore, Limits, Options};
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 
@@ -47,6 +47,11 @@ pub(super) fn require_kvs(data_dir: DataDir, command: &str) -> Result<PathBuf, S
 }
 
 impl DataDirArguments {
+    /// The flags that name only this directory.
+    pub(super) fn of(path: PathBuf) -> Self {
+        Self { data_dir: Some(path), engine: None }
+    }
+
     /// Selects the data directory and its engine by the same rules as the server. The directory must exist.
     pub(crate) fn choose(self) -> Result<DataDir, ServerError> {
         let data_dir = self.choose_or_new()?;
@@ -89,6 +94,16 @@ impl DataDirArguments {
         mode: Mode,
         client_command: Option<&'static str>,
     ) -> Result<Arc<dyn Backend>, ServerError> {
+        self.open_with_clock(mode, client_command, Clock::default())
+    }
+
+    /// Like [`open`](Self::open), with the clock that decides which keys have expired.
+    pub(super) fn open_with_clock(
+        self,
+        mode: Mode,
+        client_command: Option<&'static str>,
+        clock: Clock,
+    ) -> Result<Arc<dyn Backend>, ServerError> {
         let data_dir = self.choose_store()?;
         if mode == Mode::Write && data_dir.is_backup() {
             let cause = format!(
@@ -99,7 +114,7 @@ impl DataDirArguments {
         }
         // The server's settings are unknown here, so commands allow the largest values and never compact.
         let limits = Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() };
-        let options = Options { limits, compaction_threshold_bytes: u64::MAX, ..Options::default() };
+        let options = Options { limits, clock, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         let shared = |store: KvStore| -> Arc<dyn Backend> { Arc::new(store) };
         let opened = match (data_dir.engine, mode) {
             (EngineName::Kvs, Mode::Read) => {

@@ -12,12 +12,13 @@ use kvs_engine::database::{OWN, split};
 use kvs_engine::moving::SHARD_KEY;
 use kvs_objects::selection::Selection;
 use kvs_protocol::queues::queue_of_held;
-use kvs_protocol::shards::{Slots, slot_of};
-use serde::Deserialize;
+use kvs_protocol::shards::slot_of;
 use serde::de::IgnoredAny;
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
-use super::own_key::read_json;
+use super::losses::{Loss, Losses, conclude};
+use super::own_key::{owned_slots, read_json};
+use super::rdb::{self, Target};
 use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
 
@@ -26,6 +27,15 @@ use crate::error::ServerError;
 pub struct Dump {
     #[command(flatten)]
     data_dir: DataDirArguments,
+
+    /// The format of the output
+    #[arg(long, value_name = "NAME", default_value = "jsonl")]
+    format: Format,
+
+    /// The server that will load the RDB file: redis or valkey, or a release such as valkey-9.1.0. The TTLs of hash
+    /// fields need it
+    #[arg(long, value_name = "SERVER")]
+    target: Option<Target>,
 
     /// Print only the keys that begin with this prefix
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -45,23 +55,23 @@ pub struct Dump {
     select: Option<Selection>,
 }
 
-/// What a dump may leave out. `kvs-client export` has the same names.
+/// The format of a dump.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Loss {
-    /// The libraries of functions
-    Functions,
-    /// The held jobs of a queue with the prefix
-    HeldJobs,
-}
-
-/// The part of a shard's record that says which keys are its own.
-#[derive(Deserialize)]
-struct Owned {
-    slots: Slots,
+enum Format {
+    /// JSON lines, for `kvs-client import`
+    Jsonl,
+    /// An RDB file, for Redis and Valkey
+    Rdb,
 }
 
 impl Dump {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        if self.format == Format::Rdb {
+            return self.write_rdb(out);
+        }
+        if self.target.is_some() {
+            return Err(ServerError::Configuration("--target needs --format rdb".into()));
+        }
         if self.salvage {
             let plan = kvs_engine::repair::plan(require_kvs(self.data_dir.choose()?, "repair")?)?;
             plan.dump(&mut |line| {
@@ -71,7 +81,7 @@ impl Dump {
         }
         let store = self.data_dir.open(Mode::Read, Some("export"))?;
         if let Some(selection) = &self.select {
-            let slots = read_json(&*store, SHARD_KEY.to_vec())?.map_or_else(Slots::all, |Owned { slots }| slots);
+            let slots = owned_slots(&*store)?;
             let is_wanted = |database, key: &[u8]| selection.has(database, key) && slots.contains(slot_of(key));
             return print(&*store, &is_wanted, true, None, out);
         }
@@ -79,6 +89,16 @@ impl Dump {
             [] => print_all(&*store, &self.accept_loss, out),
             prefix => print_prefix(&*store, prefix, &self.accept_loss, out),
         }
+    }
+
+    fn write_rdb(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        if self.salvage || self.select.is_some() {
+            let advice =
+                "--salvage and --select print only JSON lines; for a damaged store, dump the result of `repair --to`";
+            return Err(ServerError::Configuration(advice.into()));
+        }
+        let losses = rdb::dump(self.data_dir, self.prefix.as_bytes(), self.target.unwrap_or_default(), out)?;
+        conclude(losses, &self.accept_loss).map(|()| Verdict::Sound)
     }
 }
 
@@ -88,7 +108,8 @@ fn print_all(store: &dyn Backend, accepted: &[Loss], out: &mut dyn Write) -> Res
 
     if !libraries.is_empty() {
         let names = Vec::from_iter(libraries.into_keys()).join(", ");
-        report(Loss::Functions, accepted, format!("the functions of these libraries are not in the dump: {names}"))?;
+        let description = format!("the functions of these libraries are not in the dump: {names}; a backup has them");
+        conclude(Losses::from([(Loss::Functions, description)]), accepted)?;
     }
     Ok(verdict)
 }
@@ -110,20 +131,10 @@ fn print_prefix(
     let verdict = print(store, &is_wanted, true, None, out)?;
 
     if let Some(key) = left_out.get() {
-        report(Loss::HeldJobs, accepted, format!("--prefix leaves out the held jobs in keys such as {key}"))?;
+        let description = format!("--prefix leaves out the held jobs in keys such as {key}; a backup has them");
+        conclude(Losses::from([(Loss::HeldJobs, description)]), accepted)?;
     }
     Ok(verdict)
-}
-
-/// Fails unless the user has accepted the loss.
-fn report(loss: Loss, accepted: &[Loss], description: String) -> Result<(), ServerError> {
-    if !accepted.contains(&loss) {
-        let name = loss.to_possible_value().expect("no value is hidden").get_name().to_owned();
-        return Err(ServerError::IncompleteDump { description, loss: name });
-    }
-    // If standard error is closed, the failure can't be reported.
-    let _ = writeln!(std::io::stderr(), "kvs-server: {description}");
-    Ok(())
 }
 
 /// Prints the keys that `is_wanted` accepts with their databases, and closes the store.
