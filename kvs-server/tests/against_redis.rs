@@ -17,6 +17,7 @@ mod leaks;
 mod members;
 mod mirror;
 mod pair;
+mod rdb_files;
 mod routing;
 
 use comparison::compare_databases;
