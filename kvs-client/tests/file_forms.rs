@@ -47,7 +47,8 @@ fn each_form_of_export_is_read_back() {
     for row in ["sum,'=1+1,escaped", "''a,'@b,escaped", "cold,-5,", "'+/8=,'+/8=,base64"] {
         assert!(escaped.lines().any(|line| line == row), "{row}: {escaped}");
     }
-    run(server.client(["export", "a.rdb"]).current_dir(here)).assert_fails_naming(2, &[".rdb", ".jsonl"]);
+    run(server.client(["export", "a.zip"]).current_dir(here)).assert_fails_naming(2, &[".zip", ".jsonl"]);
+    run(server.client(["export", "a.rdb"]).current_dir(here)).assert_fails_naming(2, &["backup", "dump --format rdb"]);
     run(server.client(["export", "a.xlsx"]).current_dir(here)).assert_fails_naming(2, &[".xlsx", ".csv"]);
 }
 

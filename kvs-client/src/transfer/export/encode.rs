@@ -22,7 +22,10 @@ use crate::transfer::losses::Finding;
 /// The first record of a CSV file. The last column is left out if only database 0 is exported.
 const COLUMNS: [&str; 4] = ["key", "value", "encoding", "db"];
 /// The extensions of formats that `export` can't write.
-const UNSUPPORTED: [&str; 8] = ["aof", "bz2", "rdb", "xls", "xlsx", "xz", "zip", "zst"];
+const UNSUPPORTED: [&str; 7] = ["aof", "bz2", "xls", "xlsx", "xz", "zip", "zst"];
+/// An RDB file has the size of a collection before its elements, and that size can change in a running store.
+const RDB_STEPS: &str = "export cannot write .rdb files; run `kvs-client backup DIR`, and then `kvs-server dump --format \
+                         rdb --data-dir DIR > dump.rdb`; see docs/reference/rdb-files.md";
 
 /// Encodes the entries of one export.
 pub(super) struct Encoder {
@@ -54,6 +57,9 @@ impl Encoder {
 
     pub(super) fn new(flags: &ExportFlags) -> Result<Self, Error> {
         let name = FileName::of(&flags.file);
+        if name.extension == "rdb" {
+            return Err(Error::Usage(RDB_STEPS.into()));
+        }
         if flags.format.is_none() && UNSUPPORTED.contains(&name.extension.as_str()) {
             let advice = "end the name with .jsonl, .csv or .tsv, and add .gz to compress the file";
             return Err(Error::Usage(format!("export cannot write .{} files; {advice}", name.extension)));
