@@ -3,9 +3,11 @@
 pub(crate) mod collection;
 pub(crate) mod export;
 pub(crate) mod files;
+mod follower;
 mod held_jobs;
 pub(crate) mod import;
 mod losses;
+mod presence;
 pub(crate) mod progress;
 pub(crate) mod resume;
 mod write_mark;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use clap::ValueEnum as _;
 
 use crate::arguments::Loss;
+use crate::connection::redis::Redis;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::output::print_info;
@@ -32,6 +33,12 @@ pub(super) fn conclude(outcome: &str, accepted: &[Loss], found: Vec<Finding>) ->
         print_info(&text);
     }
     Ok(())
+}
+
+/// The loss, if Redis has evicted keys since the first connection.
+pub(super) fn evicted(redis: &Redis) -> Option<Finding> {
+    let count = Some(redis.evicted()).filter(|count| *count > 0)?;
+    Some((Loss::Evicted, format!("Redis has evicted {count} keys meanwhile, because its maxmemory is too low")))
 }
 
 /// The number of keys in a database that only the target of a copy has, and the first of them.

@@ -253,9 +253,12 @@ impl Subscription {
         let _ = self.0.reader.fill_buf().await;
     }
 
-    pub(crate) async fn ping(&mut self, limit: Duration) -> Result<(), Error> {
+    /// Sends a command, whose reply arrives among the messages.
+    pub(crate) async fn send(&mut self, command: &[&[u8]], limit: Duration) -> Result<(), Error> {
+        let mut sent = Vec::new();
+        write_command(&mut sent, command);
         let writer = &mut self.0.writer;
-        let sending = async { writer.write_all(b"*1\r\n$4\r\nPING\r\n").await.and(writer.flush().await) };
+        let sending = async { writer.write_all(&sent).await.and(writer.flush().await) };
         Self::within(limit, &self.0.place, sending).await
     }
 

@@ -12,11 +12,10 @@ use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::transfer::collection::{STAGING_SUFFIX, StoreEndpoint, for_each_key};
 use crate::transfer::losses::{ExtraKeys, Finding};
+use crate::transfer::presence::lasting;
 
 /// The number of keys in a pipeline.
 const PAGE_KEYS: u64 = 1000;
-/// A key that Redis lacks counts as expired if its copy expires within this time, in milliseconds.
-pub(super) const EXPIRY_MARGIN_MS: i64 = 1000;
 
 /// The loss, if the store has extra keys within the prefix and the databases of the import.
 pub(super) async fn find(
@@ -50,15 +49,4 @@ pub(super) async fn find(
     let cause = format!("the store keeps keys that Redis does not have, which may be outdated ({})", found.join("; "));
     let advice = "import into an empty store, or choose a part with --prefix or --db";
     Ok((!found.is_empty()).then(|| (Loss::ExtraKeys, format!("{cause}; {advice}"))))
-}
-
-/// Those of the keys that the store has, and that are not about to expire.
-pub(super) async fn lasting(
-    store: &mut StoreEndpoint,
-    database: u8,
-    mut keys: Vec<Vec<u8>>,
-) -> Result<Vec<Vec<u8>>, Error> {
-    let mut times = for_each_key(store, database.into(), b"PTTL", &keys).await?.into_iter();
-    keys.retain(|_| matches!(times.next(), Some(Reply::Number(-1 | EXPIRY_MARGIN_MS..))));
-    Ok(keys)
 }

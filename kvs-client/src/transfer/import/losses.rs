@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kvs_protocol::{Answer, Verb};
 
 use crate::arguments::Loss;
-use crate::connection::redis::{Info, Redis};
+use crate::connection::redis::Info;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
@@ -35,11 +35,6 @@ pub(super) async fn store_evictions(session: &mut Router) -> Result<u64, Error> 
     let shards = StoreEndpoint::new(session).pipeline_to_all(0, &commands).await?;
     let reports = shards.into_iter().filter_map(|mut replies| replies.pop()?.into_array());
     Ok(reports.map(|report| Info::of(&report).number("evicted_keys")).sum())
-}
-
-pub(super) fn evicted(redis: &Redis) -> Option<Finding> {
-    let count = Some(redis.evicted()).filter(|count| *count > 0)?;
-    Some((Loss::Evicted, format!("Redis has evicted {count} keys meanwhile, because its maxmemory is too low")))
 }
 
 /// Describes keys that were left out, each with its type, as in `2 hash (such as 'a'), 1 list (such as 'b')`.

@@ -25,7 +25,7 @@ use crate::error::Error;
 use crate::input::Position;
 use crate::transfer::collection::{ExpiryForm, Kind, Reader, StoreEndpoint, Strings, change_field_times};
 use crate::transfer::held_jobs;
-use crate::transfer::losses::{Finding, accept};
+use crate::transfer::losses::{Finding, accept, evicted};
 
 use ledger::Ledger;
 use routes::Routes;
@@ -235,7 +235,7 @@ impl RedisSource {
     pub(super) async fn check(&mut self) -> Result<Info, Error> {
         let info = self.redis.info().await?;
         self.writes.observe(&info);
-        accept(&self.accepted, losses::evicted(&self.redis)).map(|_| info)
+        accept(&self.accepted, evicted(&self.redis)).map(|_| info)
     }
 
     /// Checks that the server has the newest values of all keys, so that a key that it lacks does not exist.
@@ -275,7 +275,7 @@ impl RedisSource {
     /// Describes the keys and databases that were left out, and the keys that were evicted.
     pub(super) fn lost_keys(&self) -> Vec<Finding> {
         let left_out = losses::keys(self.ledgers.values().flat_map(|ledger| &ledger.left_out));
-        left_out.into_iter().chain(self.routes.losses()).chain(losses::evicted(&self.redis)).collect()
+        left_out.into_iter().chain(self.routes.losses()).chain(evicted(&self.redis)).collect()
     }
 
     /// The keys of a database that were left out.

@@ -1,32 +1,28 @@
-//! `Mirror`: makes keys of the store equal to those of Redis, by copying or removing them.
-
-use std::time::Duration;
+//! `Copier`: makes keys of the store equal to those of Redis, by copying or removing them.
 
 use kvs_protocol::Expected;
 
-use super::super::extra_keys::{EXPIRY_MARGIN_MS, lasting};
 use super::super::queue;
 use super::super::redis::RedisSource;
 use super::super::storer::Storer;
 use crate::connection::databases;
-use crate::connection::redis::{Info, KeyScan, Reply};
+use crate::connection::redis::{Info, KeyScan};
 use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
-use crate::transfer::collection::{Endpoint, StoreEndpoint, difference, digests, for_each_key};
+use crate::transfer::collection::{StoreEndpoint, for_each_key};
+use crate::transfer::follower::PAGE_KEYS;
+use crate::transfer::presence::{divide, find_written, lasting};
 
-/// The number of keys in a pipeline.
-const PAGE_KEYS: usize = 1000;
-
-pub(super) struct Mirror<'a> {
+pub(super) struct Copier<'a> {
     pub(super) session: &'a mut Router,
     pub(super) source: RedisSource,
     pub(super) storer: Storer,
     pub(super) store: StoreEndpoint,
 }
 
-impl Mirror<'_> {
+impl Copier<'_> {
     /// Mirrors all keys.
     pub(super) async fn all(&mut self) -> Result<(), Error> {
         self.source.forget_all();
@@ -62,14 +58,9 @@ impl Mirror<'_> {
 
     /// Whether Redis has only hashes among these keys, and the copies lack no change but the expiry of keys and fields.
     pub(super) async fn differ_only_by_expiry(&mut self, keys: &[Vec<u8>]) -> Result<bool, Error> {
-        let margin = Duration::from_millis(EXPIRY_MARGIN_MS.unsigned_abs());
         for (from, to) in self.source.known_routes().await? {
             for keys in keys.chunks(PAGE_KEYS) {
-                let theirs = digests(&mut self.source.redis, from, keys, drop).await?;
-                let ours = digests(&mut self.store, to.into(), keys, drop).await?;
-                if theirs.iter().flatten().any(|digest| !digest.is_hash())
-                    || theirs.into_iter().zip(ours).any(|(theirs, ours)| difference(theirs, ours, margin).is_some())
-                {
+                if find_written((&mut self.source.redis, from), (&mut self.store, to.into()), keys).await?.is_some() {
                     return Ok(false);
                 }
             }
@@ -152,14 +143,4 @@ impl Mirror<'_> {
         let lasting = self.find_lasting(to, &keys).await?;
         for_each_key(&mut self.store, to.into(), b"DEL", &keys).await.map(|_| lasting)
     }
-}
-
-/// Divides keys into those that exist, and the others.
-async fn divide(
-    endpoint: &mut impl Endpoint,
-    database: u32,
-    keys: Vec<Vec<u8>>,
-) -> Result<(Vec<Vec<u8>>, Vec<Vec<u8>>), Error> {
-    let mut replies = for_each_key(endpoint, database, b"EXISTS", &keys).await?.into_iter();
-    Ok(keys.into_iter().partition(|_| replies.next() != Some(Reply::Number(0))))
 }

@@ -1,4 +1,4 @@
-//! `Lag`: shows how far the store is behind Redis, and how long the application would have to stop.
+//! `Lag`: shows how far the target is behind the source, and how long the application would have to stop.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -6,22 +6,24 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
+use super::changes::Side;
 use crate::transfer::progress::Progress;
 
 /// A long pass determines the estimate for this time, because a large collection may change only now and then.
 const MEMORY: Duration = Duration::from_secs(60);
 
 pub(super) struct Lag {
+    source: Side,
     quiet_time: Duration,
-    /// The store has all changes of Redis before this time; `None` while all keys are mirrored.
+    /// The target has all changes of the source before this time; `None` while all keys are mirrored.
     in_step_at: Cell<Option<Instant>>,
     /// The duration and the end of the longest recent pass.
     longest: Cell<(Duration, Instant)>,
 }
 
 impl Lag {
-    pub(super) fn new(quiet_time: Duration) -> Self {
-        Self { quiet_time, in_step_at: Cell::new(None), longest: Cell::new((Duration::ZERO, Instant::now())) }
+    pub(super) fn new(source: Side, quiet_time: Duration) -> Self {
+        Self { source, quiet_time, in_step_at: Cell::new(None), longest: Cell::new((Duration::ZERO, Instant::now())) }
     }
 
     /// Records a pass that has just ended.
@@ -45,11 +47,12 @@ impl Lag {
     }
 
     pub(super) async fn show(&self) -> Infallible {
-        let display = Progress::new("imported", 0, None);
+        let display = Progress::new("copied", 0, None);
         loop {
             sleep(display.interval()).await;
             if let Some(at) = self.in_step_at.get() {
-                display.show(&format!("{:.1} s behind Redis; {}", at.elapsed().as_secs_f64(), self.expected_stop()));
+                let seconds = at.elapsed().as_secs_f64();
+                display.show(&format!("{seconds:.1} s behind {}; {}", self.source, self.expected_stop()));
             }
         }
     }
