@@ -1,7 +1,9 @@
-//! Tests the move from a real Redis: `import --follow`, `--verify`, and the import of an AOF.
+//! Tests the moves from and to a real Redis: `--follow`, `--verify`, and the import of an AOF.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod field_times;
+mod into_redis;
+mod round_trip;
 mod source;
 mod verdict;
 
@@ -11,7 +13,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::net::SocketAddr;
-use std::process::{Child, ChildStderr, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
@@ -34,8 +36,14 @@ impl Follower {
 
     fn start_at(server: &Server, url: &str, flags: &[&str]) -> Self {
         let mut command = server.client(["import", "--follow", "--from-redis", url]);
-        command.env("KVS_IMPORT_QUIET_TIME", "200ms");
-        let mut child = command.args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        command.args(flags);
+        Self::spawn(command)
+    }
+
+    /// Starts an import or an export, and waits until it has copied all keys.
+    fn spawn(mut command: Command) -> Self {
+        command.env("KVS_IMPORT_QUIET_TIME", "200ms").env("KVS_EXPORT_QUIET_TIME", "200ms");
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut follower = Self { lines: BufReader::new(child.stderr.take().unwrap()).lines(), child };
         follower.wait_for("expected stop: up to ");
         follower.wait_for("changes follow");
@@ -58,9 +66,17 @@ impl Follower {
         assert!(has_failed_early || (code == Some(expected) && messages.contains(words)), "{code:?}: {messages}");
     }
 
-    /// Returns the exit code and the remaining messages.
-    fn end(mut self) -> (Option<i32>, String) {
+    fn end(self) -> (Option<i32>, String) {
+        self.signal();
+        self.wait()
+    }
+
+    fn signal(&self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+    }
+
+    /// Returns the exit code and the remaining messages.
+    fn wait(mut self) -> (Option<i32>, String) {
         let messages = self.lines.by_ref().map(Result::unwrap).collect();
         (self.child.wait().unwrap().code(), messages)
     }
@@ -69,6 +85,14 @@ impl Follower {
 impl Drop for Follower {
     fn drop(&mut self) {
         let _ = (self.child.kill(), self.child.wait());
+    }
+}
+
+/// Ends the loop of an application, also if its test panics.
+struct Stop<'a>(&'a AtomicBool);
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, SeqCst);
     }
 }
 
@@ -88,12 +112,6 @@ fn beside_a_queue<T>(redis: SocketAddr, act: impl FnOnce() -> T) -> T {
 
 /// Runs `act` while an application repeats the commands of `work`, which gets the number of the round.
 fn beside<T>(redis: SocketAddr, work: impl Fn(i64) -> String + Sync, act: impl FnOnce() -> T) -> T {
-    struct Stop<'a>(&'a AtomicBool);
-    impl Drop for Stop<'_> {
-        fn drop(&mut self) {
-            self.0.store(true, SeqCst);
-        }
-    }
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = Stop(&is_over);

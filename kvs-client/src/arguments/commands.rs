@@ -37,7 +37,7 @@ pub(crate) enum Command {
     Import(ImportFlags),
     /// Write all entries into a file, or to standard output, in a format that `import` reads; or copy them into Redis
     #[command(
-        after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/\n  kvs-client export --to-redis 127.0.0.1:6379"
+        after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/\n  kvs-client export --to-redis 127.0.0.1:6379\n  kvs-client export --to-redis 127.0.0.1:6379 --follow"
     )]
     Export(ExportFlags),
     /// Back up a running store into a directory or into object storage

@@ -166,6 +166,13 @@ pub(crate) struct ExportFlags {
     #[arg(long, value_name = "ADDRESS", env = "KVS_EXPORT_TO_REDIS")]
     #[arg(conflicts_with_all = ["file", "resume"])]
     pub(crate) to_redis: Option<String>,
+    /// With --to-redis, keep copying changes; Ctrl-C or SIGTERM copies the last ones and ends the command
+    #[arg(long, env = "KVS_EXPORT_FOLLOW", value_parser = BoolishValueParser::new(), requires = "to_redis")]
+    #[arg(conflicts_with_all = ["file", "resume"])]
+    pub(crate) follow: bool,
+    /// With --follow, how long the store must have no write after Ctrl-C or SIGTERM
+    #[arg(long, value_name = "TIME", default_value = "3s", env = "KVS_EXPORT_QUIET_TIME", value_parser = duration)]
+    pub(crate) quiet_time: Duration,
     /// With --to-redis, delete the strings in Redis that the store does not have, so that deleted keys stay deleted
     #[arg(long, env = "KVS_EXPORT_DELETE_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with_all = ["file", "keep_extra"])]

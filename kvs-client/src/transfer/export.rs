@@ -1,5 +1,5 @@
 //! `export`: writes all entries of a store into a file or a pipe, in a format that `import` reads, or into
-//! Redis (see `redis`). An export into FILE also writes FILE.partial and, with `--resume`, the checkpoint FILE.resume
+//! Redis (see `redis`, `follow`). An export into FILE also writes FILE.partial and, with `--resume`, the checkpoint FILE.resume
 //! (see `partial`).
 //!
 //! Invariants: a key that exists during the whole export is written exactly once. A restart of the server invalidates
@@ -8,6 +8,7 @@
 //! then fails unless the user has accepted each loss.
 
 mod encode;
+mod follow;
 mod functions;
 mod pages;
 mod partial;
@@ -59,6 +60,7 @@ pub(crate) async fn run(
     }
 
     match &flags.to_redis {
+        Some(url) if flags.follow => follow::run(session, chosen, url, &flags, output).await,
         Some(url) => redis::run(session, chosen, url, &flags, output).await,
         None => write(session, chosen, &flags, output).await,
     }

@@ -14,6 +14,8 @@ use crate::escape::excerpt;
 
 /// Why a copy of a prefix loses held jobs.
 pub(super) const OUTSIDE_PREFIX: &str = "--prefix leaves held jobs out";
+/// Why a copy into Redis loses them.
+pub(super) const IN_REDIS: &str = "Redis does not return held jobs";
 const ADVICE: &str = "stop the workers, wait until the jobs have returned to their queues, and copy again";
 
 /// The loss, if a part that goes into a store with shards has held jobs.

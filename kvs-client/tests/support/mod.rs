@@ -15,6 +15,7 @@ pub mod fake;
 pub mod proxy;
 pub mod redis;
 pub mod s3;
+pub mod service;
 pub mod shards;
 pub mod shell;
 pub mod terminal;

@@ -31,11 +31,6 @@ pub(super) fn set_expiry(element: &mut Element, expiry: Expiry) {
     }
 }
 
-/// Whether any of these elements is a field that expires.
-pub(super) fn any_expires(kind: Kind, elements: &[Element]) -> bool {
-    kind == Kind::Hash && elements.iter().any(|element| element.len() > 2)
-}
-
 /// Lets `change` convert the expiry of each field that has one. Returns the number of these fields.
 pub(crate) fn change_field_times(part: &mut Part, change: impl Fn(&mut Expiry)) -> u64 {
     let mut count = 0;

@@ -50,10 +50,20 @@ impl Part {
         self.elements.len()
     }
 
+    /// Whether the collection expires, or a field in this part.
+    pub(crate) fn has_expiry(&self) -> bool {
+        self.expiry != Expiry::Never || any_expires(self.kind, &self.elements)
+    }
+
     /// The value of `before` in the next part.
     pub(super) fn end(&self) -> usize {
         self.before + self.elements.len() + self.groups.len()
     }
+}
+
+/// Whether any of these elements is a field that expires.
+pub(super) fn any_expires(kind: Kind, elements: &[Element]) -> bool {
+    kind == Kind::Hash && elements.iter().any(|element| element.len() > 2)
 }
 
 /// The size of elements, in bytes.

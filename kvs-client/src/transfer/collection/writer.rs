@@ -14,9 +14,9 @@ use kvs_protocol::refusal::Refusal;
 use kvs_protocol::shards::{SLOTS, slot_of};
 
 use super::endpoint::{Command, Endpoint, command, for_each_key, transact};
-use super::field_times::{self, any_expires, expire_fields};
+use super::field_times::{self, expire_fields};
 use super::kind::Kind;
-use super::part::{Element, PIECE_BYTES, Part, split};
+use super::part::{Element, PIECE_BYTES, Part, any_expires, split};
 use super::sorter::Sorter;
 use super::versions::Versions;
 use crate::connection::redis::Reply;

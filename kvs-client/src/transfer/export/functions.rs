@@ -53,6 +53,19 @@ impl Libraries {
         }
         Ok(found)
     }
+
+    /// Deletes the libraries of an `earlier` copy that the store no longer has. Returns a loss for each refusal.
+    pub(super) async fn delete_removed(&self, earlier: &Self, redis: &mut Redis) -> Result<Vec<Finding>, Error> {
+        let (Some(libraries), Some(earlier)) = (&self.0, &earlier.0) else { return Ok(Vec::new()) };
+        let mut found = Vec::new();
+        for name in earlier.keys().filter(|name| !libraries.contains_key(*name)) {
+            let replies = redis.all(&[vec![b"FUNCTION", b"DELETE", name.as_bytes()]]).await?;
+            if let Some(refusal) = replies.iter().find_map(Reply::error).filter(|text| !text.contains("not found")) {
+                found.push((Loss::Functions, format!("the library {name} was not deleted in Redis ({refusal})")));
+            }
+        }
+        Ok(found)
+    }
 }
 
 fn unlisted() -> Finding {

@@ -39,9 +39,9 @@ const NEEDS_FIELD_TIMES: &str =
 
 /// A database of the store, and the database of Redis that receives its keys.
 #[derive(Clone, Copy)]
-struct Route {
-    from: u8,
-    to: u32,
+pub(super) struct Route {
+    pub(super) from: u8,
+    pub(super) to: u32,
 }
 
 /// Copies the database `chosen`, or else all databases, into the Redis server at `url`.
@@ -52,33 +52,21 @@ pub(super) async fn run(
     flags: &ExportFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let (address, prefix) = (RedisAddress::parse(url)?, flags.prefix.as_encoded_bytes());
+    let address = RedisAddress::parse(url)?;
     let mut source = Source::open(session, chosen, flags, Some(ExpiryForm::TimeLeft)).await?;
     let pages = &mut source.pages;
-    let route = single_route(chosen, address.database, pages.databases())?;
-    let mut redis = Redis::open(&address, &flags.redis, session.timeout).await?;
-    let routes = match route {
-        Some(route) => vec![route],
-        None => all_routes(&mut redis, pages.databases()).await?,
-    };
-    let mut target =
-        Target { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None, lost_times: 0 };
-    let mut found = target.check(flags).await?;
-    target.check_field_times(&flags.accept_loss).await?;
+    let mut target = Target::open(session, chosen, &address, pages.databases(), flags).await?;
+    let mut found = target.check(flags, |_, _| {}).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
     let result = target.copy(pages, &mut progress, &flags.accept_loss).await;
     progress.finish();
-    if let Some((database, key)) = target.staged.take().filter(|_| result.is_err()) {
-        // The incomplete copy would take the memory of Redis until it expires.
-        let _ = for_each_key(&mut target.redis, database, b"UNLINK", &[key]).await;
+    if result.is_err() {
+        target.discard_staged().await;
     }
     result?;
 
     found.extend(source.libraries.copy(&mut target.redis).await?);
-    if target.lost_times > 0 {
-        let text = format!("{} fields of hashes have lost their expiry, and stay in Redis", target.lost_times);
-        found.push((Loss::FieldExpiry, text));
-    }
+    found.extend(target.lost_field_times());
     if flags.delete_extra {
         let deleted = target.delete(|found| found.strings).await?;
         print_info(&format!("{deleted} strings were deleted in Redis, because the store does not have them"));
@@ -94,7 +82,7 @@ pub(super) async fn run(
 }
 
 /// The route if `--db` or the address names a database; `None` if each database goes into its own.
-fn single_route(chosen: Option<u8>, named: Option<u32>, with_keys: &[u8]) -> Result<Option<Route>, Error> {
+pub(super) fn single_route(chosen: Option<u8>, named: Option<u32>, with_keys: &[u8]) -> Result<Option<Route>, Error> {
     match (chosen, named, with_keys) {
         (None, None, _) => Ok(None),
         (Some(from @ 1..), None, _) => Err(Error::Usage(format!(
@@ -111,38 +99,40 @@ fn single_route(chosen: Option<u8>, named: Option<u32>, with_keys: &[u8]) -> Res
 
 /// Routes each database into its own. A database that has keys only in Redis is included, because the application may
 /// have emptied it in the store.
-async fn all_routes(redis: &mut Redis, in_store: &[u8]) -> Result<Vec<Route>, Error> {
+pub(super) async fn all_routes(redis: &mut Redis, in_store: &[u8]) -> Result<Vec<Route>, Error> {
     let in_redis = redis.all_databases().await?;
     let routes = (0..DATABASES).map(|from| Route { from, to: from.into() });
     Ok(routes.filter(|route| in_store.contains(&route.from) || in_redis.contains(&route.to)).collect())
 }
 
 /// The Redis server of an export, and the store that it is compared with.
-struct Target<'a> {
-    redis: Redis,
-    session: &'a mut Router,
-    store: StoreEndpoint,
-    prefix: &'a [u8],
-    routes: Vec<Route>,
+pub(super) struct Target<'a> {
+    pub(super) redis: Redis,
+    pub(super) session: &'a mut Router,
+    pub(super) store: StoreEndpoint,
+    pub(super) prefix: &'a [u8],
+    pub(super) routes: Vec<Route>,
     /// The database and the staging key of the last large collection.
     staged: Option<(u32, Vec<u8>)>,
     /// The number of fields that were copied without their expiry.
     lost_times: u64,
 }
 
-/// The keys of Redis that a copy does not simply update.
+/// Some keys of Redis, compared with the store.
 #[derive(Default)]
-struct Differences {
+pub(super) struct Differences {
     /// Strings that the store lacks.
-    strings: Vec<Vec<u8>>,
+    pub(super) strings: Vec<Vec<u8>>,
     /// Collections that the store lacks.
-    collections: Vec<Vec<u8>>,
+    pub(super) collections: Vec<Vec<u8>>,
+    /// Keys that the store has too.
+    shared: Vec<Vec<u8>>,
     /// Keys that have another type in the store, with the name of that type.
     retyped: Vec<(Vec<u8>, &'static str)>,
 }
 
 /// The extra keys for which the flags have no decision. Each list has a description for each database.
-fn undecided(flags: &ExportFlags, strings: &[String], collections: &[String]) -> Vec<Finding> {
+pub(super) fn undecided(flags: &ExportFlags, strings: &[String], collections: &[String]) -> Vec<Finding> {
     let kinds = [
         ("strings", strings, "--delete-extra", flags.delete_extra),
         ("collections", collections, "--delete-extra-collections", flags.delete_extra_collections),
@@ -159,10 +149,37 @@ fn undecided(flags: &ExportFlags, strings: &[String], collections: &[String]) ->
     found
 }
 
-impl Target<'_> {
+/// The time of this machine, in milliseconds since 1970.
+pub(super) fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
+}
+
+impl<'a> Target<'a> {
+    /// Connects to Redis, and chooses the routes. `in_store` has the databases that the export reads.
+    pub(super) async fn open(
+        session: &'a mut Router,
+        chosen: Option<u8>,
+        address: &RedisAddress,
+        in_store: &[u8],
+        flags: &'a ExportFlags,
+    ) -> Result<Self, Error> {
+        let route = single_route(chosen, address.database, in_store)?;
+        let mut redis = Redis::open(address, &flags.redis, session.timeout).await?;
+        let routes = match route {
+            Some(route) => vec![route],
+            None => all_routes(&mut redis, in_store).await?,
+        };
+        let prefix = flags.prefix.as_encoded_bytes();
+        Ok(Self { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None, lost_times: 0 })
+    }
+
     /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns the
-    /// accepted losses.
-    async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<Finding>, Error> {
+    /// accepted losses. `on_shared` gets each key that both sides have, with its database in Redis.
+    pub(super) async fn check(
+        &mut self,
+        flags: &ExportFlags,
+        mut on_shared: impl FnMut(u32, &[u8]),
+    ) -> Result<Vec<Finding>, Error> {
         let (mut found, mut found_collections, mut stored_keys) = (Vec::new(), Vec::new(), 0);
         for route in self.routes.clone() {
             self.redis.select(route.to).await?;
@@ -178,6 +195,7 @@ impl Target<'_> {
                         route.to
                     )));
                 }
+                differences.shared.iter().for_each(|key| on_shared(route.to, key));
                 strings.add(&differences.strings);
                 collections.add(&differences.collections);
             }
@@ -193,7 +211,8 @@ impl Target<'_> {
             let cause = "nothing was changed: the store has no keys, so those of Redis may be the only copy";
             return Err(Error::Data(format!("{cause}; check the store's address and --db, or delete them yourself")));
         }
-        accepted.map(|_| kept).map_err(|error| Error::Condition(format!("nothing was copied: {error}")))
+        accepted.map_err(|error| Error::Condition(format!("nothing was copied: {error}")))?;
+        self.check_field_times(&flags.accept_loss).await.map(|()| kept)
     }
 
     /// Refuses an older Redis before the first write, if the store's sample of its keys has a field that expires.
@@ -224,9 +243,25 @@ impl Target<'_> {
         Ok(())
     }
 
+    /// The loss, if fields were copied without their expiry.
+    pub(super) fn lost_field_times(&self) -> Option<Finding> {
+        let text = format!("{} fields of hashes have lost their expiry, and stay in Redis", self.lost_times);
+        (self.lost_times > 0).then_some((Loss::FieldExpiry, text))
+    }
+
+    pub(super) const fn has_staged(&self) -> bool {
+        self.staged.is_some()
+    }
+
+    /// Tries to delete an incomplete collection, which would take the memory of Redis until it expires.
+    pub(super) async fn discard_staged(&mut self) {
+        if let Some((database, key)) = self.staged.take() {
+            let _ = for_each_key(&mut self.redis, database, b"UNLINK", &[key]).await;
+        }
+    }
+
     /// Writes all pages into Redis.
     async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, accepted: &[Loss]) -> Result<(), Error> {
-        let may_evict = accepted.contains(&Loss::Evicted);
         loop {
             let (database, mut page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,
@@ -237,24 +272,35 @@ impl Target<'_> {
                 }
             };
             let route = *self.routes.iter().find(|route| route.from == database).expect("each database has a route");
-            match &mut page {
-                Page::Strings(entries) => {
-                    self.redis.select(route.to).await?;
-                    self.write(entries).await?;
-                }
-                Page::Collections(parts) => {
-                    self.fit_field_times(parts, accepted).await?;
-                    self.write_collections(route.to, parts, may_evict).await?;
-                }
-                Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
-            }
+            self.write_page(route.to, &mut page, accepted).await?;
             progress.count(page.keys(), progress.done + page.keys());
-            self.redis.info().await?;
-            if self.redis.evicted() > 0 && !may_evict {
-                let cause = format!("Redis has evicted {} keys during the export", self.redis.evicted());
-                return Err(Error::Condition(format!("{cause}; raise its maxmemory, or add --accept-loss evicted")));
-            }
         }
+    }
+
+    /// Writes a page into a database of Redis.
+    pub(super) async fn write_page(&mut self, database: u32, page: &mut Page, accepted: &[Loss]) -> Result<(), Error> {
+        match page {
+            Page::Strings(entries) => {
+                self.redis.select(database).await?;
+                self.write(entries).await?;
+            }
+            Page::Collections(parts) => {
+                self.fit_field_times(parts, accepted).await?;
+                self.write_collections(database, parts, accepted.contains(&Loss::Evicted)).await?;
+            }
+            Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
+        }
+        self.check_evictions(accepted).await.map(drop)
+    }
+
+    /// Returns the state of Redis. Fails after a restart, a failover, or an eviction that the user has not accepted.
+    pub(super) async fn check_evictions(&mut self, accepted: &[Loss]) -> Result<Info, Error> {
+        let info = self.redis.info().await?;
+        if self.redis.evicted() > 0 && !accepted.contains(&Loss::Evicted) {
+            let cause = format!("Redis has evicted {} keys during the export", self.redis.evicted());
+            return Err(Error::Condition(format!("{cause}; raise its maxmemory, or add --accept-loss evicted")));
+        }
+        Ok(info)
     }
 
     async fn write_collections(&mut self, database: u32, parts: &[Part], may_evict: bool) -> Result<(), Error> {
@@ -277,7 +323,7 @@ impl Target<'_> {
 
     /// Sets keys in the current database. The expiry is sent as a duration, because `PXAT` needs Redis 6.2.
     async fn write(&mut self, entries: &[Entry]) -> Result<(), Error> {
-        let now = UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
+        let now = now_ms();
         // A key that has just expired is written with 1 ms, so that its older value in Redis disappears.
         let left = |at: u64| at.min(LATEST_EXPIRY_MS).saturating_sub(now).max(1).to_string();
         let times: Vec<Option<String>> = entries.iter().map(|entry| entry.expires_at_ms.map(left)).collect();
@@ -308,7 +354,11 @@ impl Target<'_> {
     }
 
     /// Compares the next page of Redis' keys with the store; `None` after the last page.
-    async fn compare_page(&mut self, scan: &mut KeyScan, route: Route) -> Result<Option<Differences>, Error> {
+    pub(super) async fn compare_page(
+        &mut self,
+        scan: &mut KeyScan,
+        route: Route,
+    ) -> Result<Option<Differences>, Error> {
         let Some(keys) = scan.next_page(&mut self.redis).await? else { return Ok(None) };
         let is_stored = databases::has_keys(self.session, route.from, &keys).await?;
         let stored_kinds = self.store.kinds(self.session, route.from, &keys).await?;
@@ -316,6 +366,7 @@ impl Target<'_> {
         let mut differences = Differences::default();
         for (((key, is_stored), stored_kind), kind) in keys.into_iter().zip(is_stored).zip(stored_kinds).zip(types) {
             let stored_kind = stored_kind.map_or("string", Kind::name);
+            differences.shared.extend(is_stored.then(|| key.clone()));
             // A key that was deleted after the scan has the type `none`.
             match (&kind.into_bytes().unwrap_or_default()[..], is_stored) {
                 (b"string", false) => differences.strings.push(key),

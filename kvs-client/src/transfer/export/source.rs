@@ -66,7 +66,7 @@ impl Source {
 /// `None` if the export has the keys of the held jobs.
 fn why_held_jobs_are_lost(flags: &ExportFlags) -> Option<&'static str> {
     match flags.to_redis {
-        Some(_) => Some("Redis does not return held jobs"),
+        Some(_) => Some(held_jobs::IN_REDIS),
         None => (!flags.prefix.is_empty()).then_some(held_jobs::OUTSIDE_PREFIX),
     }
 }
