@@ -191,7 +191,7 @@ fn a_repeated_restore_needs_no_service() {
     for (number, source) in ["/monday", " --newest", &checked].into_iter().enumerate() {
         // In a pod, the data directory may be the root of a volume.
         fs::create_dir(scene.path(&number.to_string())).unwrap();
-        let arguments = format!("s3://backups{source} --store shop/copy --data-dir {number}");
+        let arguments = format!("s3://backups{source} --store shop/copy --data-dir {number} --termination-log ended");
         assert_eq!(scene.restore(&arguments, &[])["records"], 1);
         assert_eq!(scene.restore(&arguments, &[("AWS_ENDPOINT_URL", &dead)]), json!({"restoredBefore": true}));
     }

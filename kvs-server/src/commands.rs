@@ -61,8 +61,8 @@ pub enum Command {
     /// Create a store from a backup or an archive, after checking every byte
     ///
     /// Without --replace, the data directory must be empty or missing, and appears under its name only when it is complete. If the data
-    /// directory was already restored from this backup, the command changes nothing, so it can be repeated safely. Exit
-    /// code 65: the backup is damaged.
+    /// directory was already restored from this backup, the command changes nothing, and exits with 1; with --newest or
+    /// --standby, it exits with 0. Exit code 65: the backup is damaged.
     #[command(
         after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from s3://backups/orders --until 14:02 --data-dir kvs --replace"
     )]
@@ -110,6 +110,12 @@ pub enum Command {
 }
 
 impl Command {
+    /// Whether the output is the whole result, so that its reader may leave early, as `head` does.
+    #[must_use]
+    pub const fn only_prints(&self) -> bool {
+        matches!(self, Self::Dump(_) | Self::Scan(_) | Self::Stats(_) | Self::Config(_))
+    }
+
     /// Runs the command and writes the result to `out`.
     ///
     /// # Errors

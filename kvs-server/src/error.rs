@@ -90,6 +90,11 @@ pub enum ServerError {
         found: String,
     },
 
+    /// A restore has changed nothing, because it was done before. The administrator must add `--replace`, or choose
+    /// another directory.
+    #[error("{0}")]
+    RestoredBefore(String),
+
     /// A command can't open a store that a server has open. The administrator must send the request to that server.
     #[error("{source}; while the server runs, use `kvs-client {command}` instead")]
     BesideServer {
@@ -159,6 +164,7 @@ impl ServerError {
             Self::Engine(kvs_engine::Error::Poisoned { .. }) => TerminationCause::Poisoned,
             Self::Engine(kvs_engine::Error::WrongFolder { .. }) => TerminationCause::WrongEngine,
             Self::NotEmpty { .. }
+            | Self::RestoredBefore(_)
             | Self::BesideServer { .. }
             | Self::IncompleteDump { .. }
             | Self::NotWritable(_)

@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     }
     #[cfg(feature = "replication")]
     if let Some(result) = CommandLine::print_history() {
-        return exit_code(result);
+        return exit_code(result.or_else(ignore_closed_pipe));
     }
     match CommandLine::read() {
         Ok(CommandLine { verb: Some(command), .. }) => run_command(command),
@@ -90,7 +90,13 @@ fn run_command(command: Command) -> ExitCode {
         let _ = make_output_private();
     }
     let mut out = io::BufWriter::new(io::stdout().lock());
-    exit_code(start_logging(&logging_for_commands()).and_then(|()| command.run(&mut out)))
+    let only_prints = command.only_prints();
+    let result = start_logging(&logging_for_commands()).and_then(|()| command.run(&mut out));
+    exit_code(if only_prints { result.or_else(ignore_closed_pipe) } else { result })
+}
+
+fn ignore_closed_pipe(error: ServerError) -> Result<Verdict, ServerError> {
+    if error.is_broken_pipe() { Ok(Verdict::Sound) } else { Err(error) }
 }
 
 /// Prints the error of a command, if it has failed.
@@ -98,7 +104,6 @@ fn exit_code(result: Result<Verdict, ServerError>) -> ExitCode {
     match result {
         Ok(Verdict::Sound) => ExitCode::SUCCESS,
         Ok(Verdict::Damaged) => ExitCode::from(EXIT_DAMAGED),
-        Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
         Err(error) => {
             print_error(&error.to_string());
             ExitCode::from(error.exit_code())

@@ -281,6 +281,17 @@ fn environment_variables_are_named_after_the_flags() {
     assert_names(&error, &["a whole number", "KVS_LIMITS_OUTPUT_BYTES"]);
 }
 
+/// The environment variables whose absence turns a protection off.
+const PROTECTIONS: [&str; 4] = ["KVS_AUTH_TOKENS", "KVS_TLS_CERT", "KVS_TLS_CLIENT_CA", "KVS_ALLOW_FLUSH"];
+
+#[test]
+fn config_print_refuses_the_variables_that_the_server_refuses() {
+    for (name, value) in [("KVS_AUTH_TOKENS", ""), ("KVS_DATADIR", "data")] {
+        let (code, out, error) = output(command().args(["config", "print"]).env(name, value));
+        assert!(code == Some(2) && out.is_empty() && error.contains(name), "{error}");
+    }
+}
+
 #[test]
 fn an_empty_environment_variable_counts_as_unset() {
     let here = tempdir().unwrap();
@@ -290,6 +301,7 @@ fn an_empty_environment_variable_counts_as_unset() {
         output(&mut command)
     };
     let mut all: Vec<String> = FIELDS.iter().map(kvs_server::Field::variable).collect();
+    all.retain(|name| !PROTECTIONS.contains(&name.as_str()) && name != "KVS_DATA_DIR");
     all.push("KVS_CONFIG".to_owned());
     let (code, out, error) = printed(&all);
     assert_eq!((code, error.as_str()), (Some(0), ""));
@@ -298,7 +310,7 @@ fn an_empty_environment_variable_counts_as_unset() {
 
 #[test]
 fn an_empty_environment_variable_turns_no_protection_off() {
-    for name in ["KVS_AUTH_TOKENS", "KVS_TLS_CERT", "KVS_TLS_CLIENT_CA", "KVS_ALLOW_FLUSH"] {
+    for name in PROTECTIONS {
         // Without the check, the server would exit because of its directory.
         let (code, _, error) = output(command().args(["--data-dir", "/dev/null/data"]).env(name, ""));
         assert!(code == Some(2) && error.contains(&format!("{name} is empty")), "{error}");

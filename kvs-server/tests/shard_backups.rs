@@ -51,7 +51,8 @@ fn each_shard_restores_its_own_part_or_starts_empty() {
         // The shard has started meanwhile, and is a member of its group.
         fs::create_dir(here.path().join(&to).join("raft")).unwrap();
         fs::write(here.path().join(&to).join("raft/member.json"), "").unwrap();
-        expect(here.path(), &line, 0, &["nothing was done"]);
+        expect(here.path(), &line.replace(".ended", ".refused"), 1, &["nothing was done"]);
+        expect(here.path(), &format!("{line} --store shop/orders"), 0, &["nothing was done"]);
     }
     assert_eq!(fs::read_to_string(here.path().join("monday-0.ended")).unwrap(), "{\"shards\":[0,1]}\n");
     expect(here.path(), "restore --from monday --shard 1 --data-dir monday-0", 1, &["not empty"]);

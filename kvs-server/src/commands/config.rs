@@ -71,6 +71,7 @@ fn check(file: &Path, out: &mut dyn Write) -> Result<Verdict, ServerError> {
 
 /// Prints the settings as a valid configuration file, with the source of each value in a comment.
 fn print(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+    arguments.check_variables()?;
     let settings = flat(&arguments.settings()?.to_config());
     let in_file = flat(&arguments.read_file()?);
     let (mut lines, mut last_group) = (Vec::new(), "");

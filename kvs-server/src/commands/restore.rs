@@ -32,6 +32,9 @@ use crate::data_dir::standby_status::StandbyStatus;
 use crate::data_dir::{DataDir, own_archive, selected};
 use crate::error::ServerError;
 
+/// The result of `--json` if nothing was done.
+const RESTORED_BEFORE: &str = r#"{"restoredBefore":true}"#;
+
 /// See [`Command::Restore`](super::Command::Restore).
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("choice").args(["newest", "until", "standby"]))]
@@ -188,7 +191,18 @@ impl Restore {
             )?;
             require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?
         };
-        succeed(out, &self.restore(&data_dir, &data_dir)?)
+        let line = self.restore(&data_dir, &data_dir);
+        if self.json && matches!(line, Err(ServerError::RestoredBefore(_))) {
+            succeed(out, RESTORED_BEFORE)?;
+        }
+        succeed(out, &line?)
+    }
+
+    /// Whether a data directory that was restored before is a success, although it may have later writes.
+    fn is_repeatable(&self) -> bool {
+        // Each release of the operator passes these flags, and runs the restore again when a pod restarts.
+        let is_in_pod = self.store.is_some() && self.termination_log.is_some();
+        is_in_pod || self.newest || self.standby.is_some() || self.replace || self.if_empty
     }
 
     /// Restores the store's own archive into a directory without a store. Returns the line to print.
@@ -199,7 +213,7 @@ impl Restore {
         if located.is_member() || has_data && !is_interrupted {
             self.repeat_choice(path);
             let text = format!("nothing was done: {} already holds a store", path.display());
-            return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
+            return Ok(if self.json { RESTORED_BEFORE.to_owned() } else { text });
         }
         let data_dir = require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?;
         let from = locate(&self.from)?;
@@ -299,14 +313,9 @@ impl Restore {
             shard,
             is_opened_next,
         };
+        let was_complete = to.join(MARKER_NAME).exists();
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
-            self.repeat_choice(to);
-            let text = format!(
-                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the \
-                 data of the backup, add --replace, or restore it into another directory",
-                if newest { "a" } else { "this" }
-            );
-            return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
+            return self.report_earlier_restore(to, data_dir, was_complete);
         };
         if totals.is_none() && self.replace && self.only.is_none() {
             let advice =
@@ -339,6 +348,26 @@ impl Restore {
             ),
             (None, None) => format!("{backup} has no part for this shard, so the shard starts empty in {name}"),
         })
+    }
+
+    /// Returns the line to print if an earlier run has filled `to`. Unless that run `was_complete`, this one has
+    /// finished it.
+    fn report_earlier_restore(&self, to: &Path, data_dir: &Path, was_complete: bool) -> Result<String, ServerError> {
+        let name = data_dir.display();
+        let text = if was_complete {
+            format!(
+                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the \
+                 data of the backup, add --replace, or restore it into another directory",
+                if self.newest { "a" } else { "this" }
+            )
+        } else {
+            format!("restored into {name}: finished an interrupted restore")
+        };
+        if was_complete && !self.is_repeatable() {
+            return Err(ServerError::RestoredBefore(text));
+        }
+        self.repeat_choice(to);
+        Ok(if self.json { RESTORED_BEFORE.to_owned() } else { text })
     }
 
     /// Writes the termination message of an earlier restore from an archive into this directory.
