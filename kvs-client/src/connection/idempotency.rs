@@ -1,35 +1,26 @@
 //! Classifies requests by whether they can be retried safely, and provides the advice for a request that got no
 //! response.
 
-use kvs_protocol::{Action, Change, Expected, Verb};
+use kvs_protocol::{Action, Verb};
 
 /// The result of sending a request twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Idempotency {
     /// The request only reads, so it changes nothing.
     ReadOnly,
-    /// Repeating the request has the same result. However, if the server applies a delayed duplicate, that duplicate
-    /// overwrites newer writes.
+    /// A write of an import or of `bench`, which is repeated although it may overwrite a newer write.
     Idempotent,
-    /// Not idempotent: the result depends on the current state of the store.
+    /// Any other change. Even a second `set` could overwrite what another client wrote after the first one.
     NotIdempotent,
 }
 
 impl Idempotency {
-    /// Classifies a verb. A verb that is not listed here is not idempotent, which is the safe default.
+    /// Classifies a verb. A verb that is not listed here counts as a change, which is the safe default.
     pub(crate) fn of(verb: &Verb) -> Self {
         match verb {
             Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Scan { .. } => Self::ReadOnly,
             Verb::Ping | Verb::Auth { .. } | Verb::Count | Verb::Info { .. } | Verb::Backup => Self::ReadOnly,
-            Verb::Set { .. } | Verb::Clear { .. } => Self::Idempotent,
-            Verb::Batch(changes) if !changes.iter().any(|change| matches!(change, Change::Update(_))) => {
-                Self::Idempotent
-            }
-            Verb::Update(update) => match (&update.condition, &update.action) {
-                (_, Action::ReadExpiry) => Self::ReadOnly,
-                (Expected::Anything, Action::Set { .. } | Action::Expire { .. }) => Self::Idempotent,
-                _ => Self::NotIdempotent,
-            },
+            Verb::Update(update) if matches!(update.action, Action::ReadExpiry) => Self::ReadOnly,
             _ => Self::NotIdempotent,
         }
     }

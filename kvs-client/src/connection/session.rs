@@ -4,8 +4,8 @@
 //! Invariants:
 //! * A call takes the connection out of the session until its response has arrived. Cancelling a call closes the
 //!   connection, because the next response would belong to the cancelled request.
-//! * A request is sent again only if the server refused it, or if it is idempotent. `rm`, `take`, `add` and conditional
-//!   changes are not idempotent.
+//! * A request is sent again only if the server refused it, if it only reads, or if it is a write of an import
+//!   or of `bench`.
 //! * If a server stops responding, a change is not sent again as long as that server could still apply the original
 //!   request. Otherwise, the original could be applied after the retry, and overwrite newer writes.
 //! * If a request of a pipeline is sent again, all later requests are sent again too, so that the last write to a key
@@ -75,6 +75,8 @@ pub(crate) struct Session {
     pub(crate) transaction: Vec<Vec<Vec<u8>>>,
     /// Whether the user's Redis commands have watched keys.
     pub(crate) is_watching: bool,
+    /// The number of requests that the last attempt of a pipeline applied after a refused one.
+    pub(super) applied_after_refusal: usize,
     /// The time of the last response on any connection.
     last_response: Option<Instant>,
     /// The time to wait for a response through a forwarded port. It doubles after each timeout; otherwise a large value
@@ -106,6 +108,7 @@ impl Session {
             redis: None,
             transaction: Vec::new(),
             is_watching: false,
+            applied_after_refusal: 0,
             last_response: None,
             forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
         }
@@ -272,6 +275,7 @@ impl Session {
     /// Sends the requests that have no result yet, and receives all their responses. On failure, returns the server's
     /// first refusal if there is one, and otherwise the connection error.
     async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Failure> {
+        self.applied_after_refusal = 0;
         self.drop_stale_connection(call.idempotency);
         let mut has_worked = self.connection.is_some();
         let connected = self.take_or_connect(call.idempotency, call.retry.left()).await;
@@ -297,7 +301,10 @@ impl Session {
                 };
                 self.last_response = Some(Instant::now());
                 let result = match response.body {
-                    _ if refusal.is_some() => continue,
+                    body if refusal.is_some() => {
+                        self.applied_after_refusal += usize::from(body.as_ref().is_ok_and(is_applied));
+                        continue;
+                    }
                     Ok(result) => Ok(result),
                     Err(WireError { code: ErrorCode::Other, ref message, .. })
                         if let Some(moved) = Moved::parse(message) =>
@@ -433,6 +440,11 @@ impl Session {
     fn is_store(&self) -> bool {
         matches!(self.target, Target::Store(_))
     }
+}
+
+/// Whether a write with this result has changed its key. The result is `false` if its condition does not hold.
+pub(super) fn is_applied(result: &Answer) -> bool {
+    *result != Answer::Bool(false)
 }
 
 /// Whether a refusal announces that the server is about to close the connection.

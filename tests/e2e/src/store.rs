@@ -178,7 +178,15 @@ impl Store {
     /// # Errors
     /// If kvs-client fails. The error contains its output.
     pub async fn set(&self, key: &str, value: &str) -> Result<(), Failure> {
-        let output = self.client(["set", key, value]).succeed().await?;
+        let set = || self.client(["set", key, value]);
+        let first = set().run().await?;
+        // kvs-client does not repeat a set that may have been applied. A test may, because it has no other writer.
+        let is_unknown = ["outcome_unknown", "before trying again"].iter().any(|words| first.stderr.contains(words));
+        let output = match (first.status.success(), is_unknown) {
+            (true, _) => first.stdout,
+            (false, true) => set().succeed().await?,
+            (false, false) => return Err(first.into_failure()),
+        };
         if output.is_empty() { Ok(()) } else { Err(Failure::Unexpected(format!("a set printed {output}"))) }
     }
 

@@ -9,6 +9,7 @@ use tokio::net::TcpListener;
 use super::MAX_IDLE_TIME;
 use crate::arguments::ImportFlags;
 use crate::cluster::{ClusterAccess, ClusterError};
+use crate::connection::idempotency::Idempotency;
 use crate::connection::security::Security;
 use crate::connection::session::{Session, Target};
 use crate::connection::store::Store;
@@ -156,6 +157,11 @@ fn set() -> Verb {
     Verb::Set { key: b"k".to_vec(), value: b"v".to_vec() }
 }
 
+/// Sends a set as an import does.
+async fn import(session: &mut Session) -> Result<(), Error> {
+    session.pipeline(&[0], &[set().into()], Idempotency::Idempotent, &mut Vec::new()).await
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_write_is_not_resent_to_a_stalled_server() {
     let (mut session, theirs) = with_one_connection().await;
@@ -168,7 +174,7 @@ async fn a_write_is_not_resent_to_a_stalled_server() {
         writer.write_all(b"{\"ok\":null}\n").await.unwrap();
         lines.next_line().await.unwrap()
     });
-    session.call(set()).await.unwrap();
+    import(&mut session).await.unwrap();
     drop(session);
     assert_eq!(serving.await.unwrap(), None, "it was sent once");
 }
@@ -204,12 +210,12 @@ async fn take_connection_does_not_return_a_long_idle_connection() {
 async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     let (mut session, mut theirs) = with_one_connection().await;
     tokio::spawn(async move { theirs.read_u8().await });
-    let error = session.call(set()).await.unwrap_err();
+    let error = import(&mut session).await.unwrap_err();
     assert!(matches!(&error, Error::AfterSending(error) if is_about_kubeconfig(error)), "{error}");
     assert_eq!(error.exit_code(), 8);
     // The next two errors must not warn that a change may have been applied: the set is never sent, and the get changes
     // nothing.
-    let error = session.call(set()).await.unwrap_err();
+    let error = import(&mut session).await.unwrap_err();
     assert!(is_about_kubeconfig(&error), "{error}");
     let (mut session, mut theirs) = with_one_connection().await;
     tokio::spawn(async move { theirs.read_u8().await });

@@ -5,6 +5,7 @@
 //! * If a request is sent again, the later requests for its slot are sent again too, so the last write to a key wins.
 //! * A request about all keys counts only if the same [`Layout`] is found before and after it.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
@@ -16,7 +17,7 @@ use kvs_protocol::{Answer, Change, Request, RequestId, Verb};
 use super::map::{session_of, status, status_of};
 use crate::connection::idempotency::Idempotency;
 use crate::connection::retry::Retry;
-use crate::connection::session::{Routed, Session};
+use crate::connection::session::{Routed, Session, is_applied};
 use crate::error::Error;
 use crate::escape;
 
@@ -26,6 +27,8 @@ pub(crate) struct Router {
     /// The number of the first session's shard, and the latest map; `None` until the store turns out to have shards.
     known: Option<Status>,
     others: BTreeMap<u32, Session>,
+    /// If the last pipeline has failed, the number of its later writes that were applied, in any shard.
+    pub(crate) applied_after_failure: usize,
 }
 
 /// The shards that own slots, as each of them has confirmed.
@@ -60,12 +63,12 @@ impl DerefMut for Router {
 
 impl Router {
     pub(crate) const fn new(first: Session) -> Self {
-        Self { first, known: None, others: BTreeMap::new() }
+        Self { first, known: None, others: BTreeMap::new(), applied_after_failure: 0 }
     }
 
     /// A router with the same map, and separate connections.
     pub(crate) fn another(&self) -> Self {
-        Self { first: self.first.another(), known: self.known.clone(), others: BTreeMap::new() }
+        Self { known: self.known.clone(), ..Self::new(self.first.another()) }
     }
 
     /// Gives the later calls on all shards this id, or none.
@@ -197,16 +200,25 @@ impl Router {
         idempotency: Idempotency,
         results: &mut Vec<Answer>,
     ) -> Result<(), Error> {
+        let applied = Cell::new(0);
         let send = async |session: &mut Session, chosen: &[usize], results: &mut Vec<Routed<Answer>>| {
-            if chosen.len() == requests.len() {
-                return session.pipeline(databases, requests, idempotency, results).await;
-            }
-            let (databases, requests): (Vec<_>, Vec<_>) =
-                chosen.iter().map(|index| (databases[*index], requests[*index].clone())).unzip();
-            session.pipeline(&databases, &requests, idempotency, results).await
+            let outcome = if chosen.len() == requests.len() {
+                session.pipeline(databases, requests, idempotency, results).await
+            } else {
+                let (databases, requests): (Vec<_>, Vec<_>) =
+                    chosen.iter().map(|index| (databases[*index], requests[*index].clone())).unzip();
+                session.pipeline(&databases, &requests, idempotency, results).await
+            };
+            let before_refusal = results.iter().flatten().filter(|result| is_applied(result)).count();
+            applied.update(|sum| sum + before_refusal + session.applied_after_refusal);
+            outcome
         };
         let keys: Vec<_> = requests.iter().map(|request| keys_of(&request.verb)).collect();
-        self.route(&keys, send, results).await
+        let outcome = self.route(&keys, send, results).await;
+
+        let before_failure = results.iter().filter(|result| is_applied(result)).count();
+        self.applied_after_failure = if outcome.is_err() { applied.get() - before_failure } else { 0 };
+        outcome
     }
 
     /// Sends each of several requests, which have the `keys`, to its shard. `send` sends the requests with some indexes
@@ -294,8 +306,8 @@ impl Router {
         )))
     }
 
-    /// Sends an idempotent verb about all keys to each shard, once for each of the `databases`. Returns the results of
-    /// each shard, and whether they may include copies of keys.
+    /// Sends a verb about all keys to each shard, once for each of the `databases`. Returns the results of each shard,
+    /// and whether they may include copies of keys. If slots move meanwhile, a read begins again, and a change fails.
     pub(crate) async fn call_each(&mut self, databases: &[u8], verb: Verb) -> Result<(Vec<Vec<Answer>>, bool), Error> {
         let (idempotency, requests) = (Idempotency::of(&verb), vec![self.request(verb); databases.len()]);
         let ask = async |session: &mut Session| {
@@ -310,6 +322,9 @@ impl Router {
             }
         }
         let (mut retry, mut before) = (Retry::new(self.timeout), self.layout().await?);
+        while !idempotency.is_repeatable() && before.has_copies && retry.pause().await {
+            before = self.layout().await?;
+        }
         loop {
             let mut results = Vec::new();
             for number in &before.owners {
@@ -319,7 +334,7 @@ impl Router {
             if after.epoch == before.epoch {
                 return Ok((results, before.has_copies || after.has_copies));
             }
-            if !retry.pause().await {
+            if !idempotency.is_repeatable() || !retry.pause().await {
                 return Err(Error::SlotsMoved { place: self.target_name() });
             }
             before = after;

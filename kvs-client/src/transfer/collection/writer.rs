@@ -44,6 +44,8 @@ pub(crate) struct Writer {
     keeps_existing: bool,
     /// The number of collections that were not stored, because their keys existed.
     pub(crate) kept: u64,
+    /// The number of keys that a failed pipeline stored after the key that failed.
+    pub(crate) stored_after_failure: usize,
     /// With these versions, only an existing key that has changed keeps its value.
     versions: Option<Versions>,
     /// The keys that were not stored, because they had other versions.
@@ -71,6 +73,7 @@ impl Writer {
         Self {
             keeps_existing,
             kept: 0,
+            stored_after_failure: 0,
             versions: None,
             changed_keys: Vec::new(),
             keeps_slots: false,
@@ -115,11 +118,7 @@ impl Writer {
         for strings in strings.chunks(PIPELINE_KEYS) {
             let transactions = strings.iter().map(|(key, value, expiry)| self.replace_string(key, value, *expiry));
             let outcomes = transact(endpoint, database, transactions.collect()).await?;
-
-            for ((key, ..), outcome) in strings.iter().zip(outcomes) {
-                self.count_kept(key, &check(endpoint, outcome)?);
-                *written += 1;
-            }
+            self.count_outcomes(endpoint, strings.iter().map(|(key, ..)| *key).zip(outcomes), written)?;
         }
         Ok(())
     }
@@ -160,12 +159,31 @@ impl Writer {
                 *written += 1;
                 continue;
             }
-            for outcome in transact(endpoint, database, transactions).await? {
-                self.count_kept(&parts[*written].1.key, &check(endpoint, outcome)?);
-                *written += 1;
-            }
+            let outcomes = transact(endpoint, database, transactions).await?;
+            let keys = parts[*written..].iter().map(|(_, part)| &part.key[..]);
+            self.count_outcomes(endpoint, keys.zip(outcomes), written)?;
         }
         Ok(())
+    }
+
+    /// Counts the transactions of a pipeline, each with its key, and returns the first failure.
+    fn count_outcomes<'a>(
+        &mut self,
+        endpoint: &impl Endpoint,
+        outcomes: impl Iterator<Item = (&'a [u8], Result<Vec<Reply>, String>)>,
+        written: &mut usize,
+    ) -> Result<(), Error> {
+        let mut result = Ok(());
+        for (key, outcome) in outcomes {
+            match check(endpoint, outcome) {
+                Ok(replies) => {
+                    self.count_kept(key, &replies);
+                    *(if result.is_ok() { &mut *written } else { &mut self.stored_after_failure }) += 1;
+                }
+                Err(error) => result = result.and(Err(error)),
+            }
+        }
+        result
     }
 
     /// The transaction that writes a small collection.

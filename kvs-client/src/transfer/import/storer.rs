@@ -1,7 +1,7 @@
 //! `Storer`: stores the batches of an import. Strings go through the session as one pipeline, and collections take a
 //! second connection (see `collection`).
 //!
-//! Invariant: an entry is counted when it and all earlier entries are stored. Everything before a checkpoint is stored.
+//! Invariants: each stored key is counted, also if it follows a refused one. Everything before a checkpoint is stored.
 //! A checkpoint never points into a collection.
 
 use kvs_protocol::{Answer, Request, WireError};
@@ -95,9 +95,14 @@ impl Storer {
         let of_parts = self.write_parts(session, &parts, &mut written).await;
         let count = parts.get(written).map_or(requests.len(), |failed| failed.strings_before);
         let of_strings = self.write_strings(session, &databases[..count], &requests[..count], &mut stored).await;
-        let collections =
-            parts[..written].iter().filter(|batched| batched.part.is_last && batched.strings_before <= stored);
-        let complete = origins[..stored].iter().chain(collections.map(|batched| &batched.origin));
+        let (collections, later): (Vec<_>, Vec<_>) = parts[..written]
+            .iter()
+            .filter(|batched| batched.part.is_last)
+            .partition(|batched| batched.strings_before <= stored);
+        let stored_after_failure = later.len() + std::mem::take(&mut self.writer.stored_after_failure);
+        self.progress.keys += stored_after_failure as u64;
+
+        let complete = origins[..stored].iter().chain(collections.iter().map(|batched| &batched.origin));
         if let Some(last) = complete.clone().max_by_key(|origin| (origin.end.bytes, origin.done)) {
             self.progress.count(complete.count() as u64, last.done);
             self.update_checkpoint(last.end)?;
@@ -126,6 +131,7 @@ impl Storer {
         let mut results = Vec::new();
         let result = session.pipeline(databases, requests, Idempotency::Idempotent, &mut results).await;
         *stored = results.len();
+        self.progress.keys += session.applied_after_failure as u64;
         self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
         result
     }
