@@ -16,7 +16,7 @@ use crate::cluster::ClusterError;
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0  success (including a get of a missing key)
-  1  key not found (but 0 for get), a condition or check does not hold, or a restore is incomplete
+  1  key not found (but 0 for get), a condition or check does not hold, or a job is only partly done
   2  wrong arguments
   3  cannot connect, or the connection broke
   4  not allowed: token, role or certificate
@@ -146,7 +146,7 @@ impl Error {
         self.kind().1
     }
 
-    /// Whether the reader of the output has exited, as `head` does. This is not a failure.
+    /// Whether the reader of the output has exited, as `head` does.
     pub(crate) fn is_closed_pipe(&self) -> bool {
         matches!(self, Self::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe)
     }

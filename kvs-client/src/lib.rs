@@ -59,11 +59,14 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments = match parsed.or_else(|error| prompt_of(words).map(Some).ok_or(error)) {
         Ok(Some(arguments)) => arguments,
         Ok(None) => return ExitCode::SUCCESS,
+        Err(error) if error.is_closed_pipe() => return ExitCode::SUCCESS,
         Err(error) => return report(&error, format),
     };
     let format = arguments.format();
+    let may_stop_at_output = arguments.command.may_stop_at_output();
     match run_command(arguments) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is_closed_pipe() && may_stop_at_output => ExitCode::SUCCESS,
         Err(error) => report(&error, format),
     }
 }
@@ -101,7 +104,11 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Ok::<_, Error>(Router::new(session))
     };
     match arguments.command {
-        Command::Data(command) => command::run(command, &mut session()?, Input::Available, output).await,
+        Command::Data(command) => {
+            let session = &mut session()?;
+            command::run(command, session, Input::Available, output).await?;
+            command::check_no_transaction(session)
+        }
         Command::Check => command::check(&mut session()?, output).await,
         Command::Import(import) => import::run(&mut session()?, flags.database(variable)?, import, output).await,
         Command::Export(export) => export::run(&mut session()?, flags.database(variable)?, export, output).await,
@@ -143,11 +150,8 @@ fn history_file(flag: Option<PathBuf>) -> Option<PathBuf> {
     Some(state.join("kvs-client/history"))
 }
 
-/// Prints an error and returns its exit code. A closed output pipe is not reported.
+/// Prints an error and returns its exit code.
 fn report(error: &Error, format: Output) -> ExitCode {
-    if error.is_closed_pipe() {
-        return ExitCode::SUCCESS;
-    }
     output::print_error(error, format);
     ExitCode::from(error.exit_code())
 }

@@ -78,8 +78,11 @@ fn clear_removes_keys_only_with_yes() {
     let done = server.run(["clear", "--prefix", "a/", "--yes", "-o", "json"]);
     done.assert_prints("{\"cleared\":true,\"prefix\":\"a/\"}\n");
     server.run(["scan"]).assert_prints("b\n");
-    server.run(["clear", "--yes"]).assert_fails(2);
-    assert_eq!(server.run(["clear", "--prefix", "", "--yes"]).code, Some(0));
+    for line in ["clear --yes", "clear --prefix= --yes", "clear --prefix b --all --yes"] {
+        server.run(line.split(' ')).assert_fails_naming(2, &["--all"]);
+    }
+    server.run(["count"]).assert_prints("1\n");
+    server.succeed("clear --all --yes");
     server.run(["count"]).assert_prints("0\n");
 }
 

@@ -154,7 +154,7 @@ fn a_broken_connection_reports_that_the_outcome_is_unknown() {
     let (addr, lines) = fake::respond_to_lines(|_| None);
     let addr = addr.to_string();
     let outcome = run(&mut client(["set", "key", "value", "--addr", &addr]));
-    outcome.assert_fails_naming(3, &[&addr, "applied"]);
+    outcome.assert_fails_naming(3, &[&addr, "may have been", "`get`"]);
     let outcome = run(&mut client(["rm", "key", "--addr", &addr]));
     outcome.assert_fails_naming(3, &["removed", "`get`"]);
     assert_eq!(lines.try_iter().count(), 2, "at a plain address nothing is sent twice");
@@ -187,8 +187,9 @@ fn busy_is_retried_and_other_errors_are_reported() {
 }
 
 #[test]
-fn only_an_idempotent_change_is_repeated_after_an_unknown_outcome() {
-    for (command, exit, requests) in [("set key value", 0, 2), ("add key", 6, 1), ("rm key", 6, 1)] {
+fn only_a_read_is_repeated_after_an_unknown_outcome() {
+    let changes = ["set key value", "set k v --ttl 1h", "expire k 1h", "batch set k v", "clear --all --yes", "rm key"];
+    for (command, exit, requests) in changes.map(|change| (change, 6, 1)).into_iter().chain([("ttl key", 0, 2)]) {
         let mut unknown = Some(r#"{"error":{"code":"outcome_unknown","message":"the leader has changed"}}"#);
         let (addr, lines) = fake::respond_to_lines(move |_| unknown.take().or(Some(r#"{"ok":1}"#)));
         let outcome = run(client(command.split(' ')).args(["--addr", &addr.to_string()]));

@@ -25,7 +25,7 @@ fn commands_use_the_database_of_the_flag_or_the_variable() {
     server.run(["--db", "2", "count"]).assert_prints("3\n");
     let status = server.run(["--db", "2", "status"]);
     assert!(status.text().contains("\ndatabases: db0 1, db15 1, db2 3\n"), "{status:?}");
-    server.succeed("--db 2 clear --prefix= --yes");
+    server.succeed("--db 2 clear --all --yes");
     server.run(["--db", "2", "scan"]).assert_prints("");
     server.run(["count"]).assert_prints("1\n");
 }

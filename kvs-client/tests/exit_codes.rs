@@ -75,6 +75,34 @@ fn every_exit_code_is_reached() {
     assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 130], "--help lists an exit code that this test does not check");
 }
 
+#[test]
+fn a_transaction_that_has_not_run_whole_exits_with_1() {
+    let (server, _data_dir) = support::server();
+    for (lines, words) in [
+        ("MULTI\nSET k 1", "MULTI has no EXEC"),
+        ("MULTI\nSET k 1\nquit", "MULTI has no EXEC"),
+        ("WATCH k\nset k text\nMULTI\nDEL k\nEXEC", "a watched key has changed"),
+        ("MULTI\nINCR k\nSET other 1\nEXEC", "1 of the 2 commands"),
+    ] {
+        let outcome = support::with_input(&server, &["repl"], lines.as_bytes());
+        assert!(outcome.code == Some(1) && outcome.errors.contains(words), "{lines}: {outcome:?}");
+    }
+    check(1, "MULTI has no EXEC", &mut server.client(["redis", "MULTI"]));
+    support::with_input(&server, &["repl"], b"MULTI\nEXEC\nMULTI\nDISCARD")
+        .assert_prints("OK\n(empty array)\nOK\nOK\n");
+}
+
+#[test]
+fn a_closed_pipe_is_a_success_only_for_a_command_that_just_prints() {
+    let ((server, _data_dir), (other, _other_dir)) = (support::server(), support::server());
+    server.succeed("batch set a 1 set b 2");
+    let verify = format!("import --verify --from-redis {}", other.addr);
+    for (line, code) in [("scan", 0), ("export", 0), ("exists nobody", 7), (&verify, 7), ("rm a b -o json", 7)] {
+        let (_, closed) = std::io::pipe().unwrap();
+        check(code, "", server.client(line.split(' ')).stdout(closed));
+    }
+}
+
 /// Sends SIGINT to `child` as soon as `child` has installed a signal handler.
 fn interrupt(child: &Child) {
     // The kernel lists a handler a moment before it works. The thread starts after that moment.

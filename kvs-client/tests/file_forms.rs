@@ -36,7 +36,7 @@ fn each_form_of_export_is_read_back() {
     for (name, flag) in [("a.CSV.gz", ""), ("a.tsv", ""), ("a.jsonl.gz", ""), ("a.csv", " --escape-formulas")] {
         let errors = succeed(&server, here, &format!("export {name}{flag}"));
         assert_eq!(errors.contains("4 of these keys have text"), matches!(name, "a.CSV.gz" | "a.tsv"), "{errors}");
-        succeed(&server, here, "clear --prefix= --yes");
+        succeed(&server, here, "clear --all --yes");
         succeed(&server, here, &format!("import {name}"));
         assert_eq!(entries(&server), expected, "{name}");
     }

@@ -209,6 +209,28 @@ fn an_oversized_line_is_reported_with_the_limit() {
 }
 
 #[test]
+fn the_count_after_a_refused_line_has_the_later_keys_that_were_stored() {
+    let here = tempfile::tempdir().unwrap();
+    let single = Server::start(&here.path().join("data"));
+    let shards = support::shards::Shards::new(2).start_all(here.path(), "shard-");
+    let string = |key: &str| format!("{{\"key\":\"{key}\",\"value\":\"v\"}}\n");
+    let list = |key: &str| format!("{{\"key\":\"{key}\",\"type\":\"list\",\"elements\":[\"v\"]}}\n");
+    let too_long = "k".repeat(kvs_protocol::limits::MAX_KEY_BYTES + 1);
+    let later: String = (0..30).map(|number| string(&format!("s{number}")) + &list(&format!("l{number}"))).collect();
+    let file = here.path().join("keys.jsonl");
+
+    for (server, refused) in [(&single, string(&too_long)), (&single, list(&too_long)), (&shards[0], string(&too_long))]
+    {
+        server.succeed("clear --all --yes");
+        fs::write(&file, list("first") + &refused + &later).unwrap();
+        let outcome = server.run(["import".as_ref(), file.as_os_str()]);
+        let stored: u32 = server.print("count").trim().parse().unwrap();
+        let reported = outcome.errors.contains(&format!("; {stored} keys were imported"));
+        assert!(outcome.code == Some(7) && stored > 1 && reported, "{stored}: {}", outcome.errors);
+    }
+}
+
+#[test]
 fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
     let addr = fake::listen(|mut stream| {
         // The client asks for the version, the shards and the evictions, and waits for each response.

@@ -72,3 +72,14 @@ fn a_scheduled_job_keeps_the_backup_of_another_store_and_a_kvs_backup_replaces_i
     assert_eq!((replacing.code, kept(&replacing)), (Some(0), Value::Null), "{replacing:?}");
     assert!(!scene.has("monday"));
 }
+
+#[test]
+fn only_a_job_reuses_the_backup_of_another_store() {
+    let scene = Scene::new();
+    for _ in 0..2 {
+        assert_eq!(scene.backup("tuesday --reuse", &[]).code, Some(0));
+    }
+    scene.backup("monday --reuse --remove tuesday", &[]).assert_fails_naming(1, &["a backup of another store"]);
+    assert!(scene.has("tuesday"));
+    assert_eq!(scene.backup("monday --reuse", &[("KVS_BACKUP_REMOVE_SAME_STORE", "true")]).code, Some(0));
+}

@@ -83,7 +83,7 @@ impl Scene {
             Command::new("sha256sum").args(["--quiet", "--check", "tuesday.sha256"]).current_dir(files).status();
         assert!(checked.unwrap().success());
 
-        let mut reused = self.json(&backup(0, "tuesday --reuse"));
+        let mut reused = self.json(&backup(1, "tuesday --reuse"));
         reused.as_object_mut().unwrap().remove("made_at").unwrap();
         // Only a new backup counts the keys, here those of both shards.
         reused["keys"] = 2.into();

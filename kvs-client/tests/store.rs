@@ -193,18 +193,18 @@ fn an_import_survives_the_death_of_the_pod() {
 }
 
 #[test]
-fn set_and_get_are_sent_again_and_rm_is_not() {
+fn a_get_is_sent_again_and_a_change_is_not() {
     let setup = Setup::new();
     setup.cluster.state().break_forwards = 2;
     setup.run(["set", "key", "value"]).assert_prints("");
     assert_eq!(setup.cluster.state().forwards, 3);
     setup.cluster.state().break_forwards = 1;
     setup.run(["get", "key"]).assert_prints("value\n");
-    setup.cluster.state().break_forwards = 1;
-    setup.cluster.state().break_at = "\"rm\"";
-    let outcome = setup.run(["rm", "key"]);
-    let line = outcome.assert_fails(3);
-    assert!(line.contains("pod orders-0") && line.contains("`get`"), "{line}");
+    for (line, verb) in [("rm key", "\"rm\""), ("set key other", "\"set\"")] {
+        setup.cluster.state().break_forwards = 1;
+        setup.cluster.state().break_at = verb;
+        setup.run(line.split(' ')).assert_fails_naming(3, &["pod orders-0", "`get`"]);
+    }
     setup.run(["get", "key"]).assert_prints("value\n");
 }
 

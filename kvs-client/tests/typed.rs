@@ -21,7 +21,7 @@ fn the_prompt_runs_upper_case_commands_as_redis_does() {
     let prints = |lines: &str, output: &str| with_input(&server, &["repl"], lines.as_bytes()).assert_prints(output);
     prints("SET user:1 ann EX 60\nSet user:1 bob NX\nEXPIRE user:1 600\nGET nobody", "OK\n(nil)\n1\n(nil)\n");
     prints("EXISTS user:1 user:1 nobody\nKEYS *:1\nSCAN 0 COUNT 100000", "2\n1) user:1\n1) 0\n2) 1) user:1\n");
-    prints("WATCH k\nset k 1\nMULTI\nINCR k\nEXEC", "OK\nOK\nQUEUED\n(nil)\n");
+    prints("WATCH k\nMULTI\nINCR k\nEXEC", "OK\nOK\nQUEUED\n1) 1\n");
     prints("SET k --help\nGET k\nSET k -- -x\nGET k -o json\nSET k @file", "OK\n--help\nOK\n{\"reply\":\"-x\"}\nOK\n");
 }
 

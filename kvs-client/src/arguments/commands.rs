@@ -118,6 +118,21 @@ pub(crate) enum Command {
     },
 }
 
+impl Command {
+    /// Whether only output is left once the command prints, so that its reader may leave early, as `head` does. The
+    /// other commands have further work, or a verdict that a closed pipe must not hide.
+    pub(crate) const fn may_stop_at_output(&self) -> bool {
+        use KubectlCommand::{Backups, History, Logs, Status};
+        match self {
+            Self::Data(command) => !matches!(command, DataCommand::Rm { .. } | DataCommand::Exists { .. }),
+            Self::Kubectl { command } => matches!(command, Status { .. } | Logs(_) | Backups(_) | History(_)),
+            Self::Export(_) | Self::Backups(_) | Self::History(_) | Self::Check => true,
+            Self::Repl { .. } | Self::Completion { .. } | Self::Man { .. } => true,
+            _ => false,
+        }
+    }
+}
+
 /// The arguments of `backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupFlags {
@@ -128,7 +143,7 @@ pub(crate) struct BackupFlags {
     /// Create the missing parent directories
     #[arg(long, env = "KVS_BACKUP_PARENTS", value_parser = BoolishValueParser::new())]
     pub(crate) parents: bool,
-    /// If DIR is a complete backup already, verify and report it instead of failing
+    /// If DIR is a complete backup of this store already, verify and report it instead of failing
     #[arg(long, env = "KVS_BACKUP_REUSE", value_parser = BoolishValueParser::new())]
     pub(crate) reuse: bool,
     /// Once the new backup is complete, remove this older backup of the same store from the parent directory of DIR; can be repeated

@@ -87,14 +87,17 @@ Examples:
         #[arg(value_name = "BY", default_value_t = 1, allow_negative_numbers = true, value_parser = whole_number)]
         by: i64,
     },
-    /// Remove all keys that begin with a prefix
+    /// Remove all keys that begin with a prefix, or all keys of a database
     #[command(
         after_help = "Examples:\n  kvs-client clear --prefix session/        # only counts the keys\n  kvs-client clear --prefix session/ --yes"
     )]
     Clear {
-        /// The prefix of the keys; '' for all keys
+        /// The prefix of the keys; it must not be empty
         #[arg(long, value_name = "PREFIX", env = "KVS_CLEAR_PREFIX", allow_negative_numbers = true)]
-        prefix: OsString,
+        prefix: Option<OsString>,
+        /// In place of --prefix, all keys of the database
+        #[arg(long, env = "KVS_CLEAR_ALL", value_parser = BoolishValueParser::new())]
+        all: bool,
         /// Remove the keys; without this flag, only count them
         #[arg(long, env = "KVS_CLEAR_YES", value_parser = BoolishValueParser::new())]
         yes: bool,

@@ -24,6 +24,7 @@ use serde_json::json;
 
 use crate::arguments::BackupFlags;
 use crate::connection::session::Session;
+use crate::connection::shards::{session_of, status};
 use crate::error::{Error, cannot_write};
 use crate::output::{Output, print_info};
 use crate::transfer::files::{ignore_missing, with_suffix};
@@ -75,7 +76,12 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         _ => {}
     }
     let mut backup = if flags.reuse && exists(location)? {
-        CompletedBackup::existing(location)?
+        let backup = CompletedBackup::existing(location)?;
+        // The name of a Job's backup has the uid of its KvsBackup, and the store may be gone when the Job is repeated.
+        if Caller::find() == Caller::User {
+            refuse_other_store(session, &backup).await?;
+        }
+        backup
     } else if let Some(existing) = job::backup_of_former_store(session, location).await? {
         let mut backup = CompletedBackup::existing(&existing)?;
         for name in &flags.remove {
@@ -105,6 +111,21 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         }
     }
     Ok(backup)
+}
+
+/// Fails unless an existing backup has the id of the store. With shards, that is the id of shard 0.
+async fn refuse_other_store(session: &mut Session, backup: &CompletedBackup) -> Result<(), Error> {
+    let own = match status(session).await? {
+        Some(status) => session_of(session, &status, 0)?.store_id().await?,
+        None => session.store_id().await?,
+    };
+    if own.is_some() && own == backup.store_id {
+        return Ok(());
+    }
+    Err(Error::Condition(format!(
+        "nothing was backed up: {} is a backup of another store; check the address, or choose another name",
+        backup.report.folder
+    )))
 }
 
 /// Whether the backup `name` stays beside the `new` one, although `--remove` names it.

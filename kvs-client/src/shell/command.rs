@@ -49,7 +49,9 @@ pub(crate) async fn run(
         DataCommand::Expire { key, expiry } => change::expire(session, key.into_vec(), expiry, output).await,
         DataCommand::Ttl { key } => change::ttl(session, key.into_vec(), output).await,
         DataCommand::Add { key, by } => change::add(session, key.into_vec(), by, output).await,
-        DataCommand::Clear { prefix, yes } => change::clear(session, prefix.into_vec(), yes, output).await,
+        DataCommand::Clear { prefix, all, yes } => {
+            change::clear(session, change::prefix_to_clear(prefix, all)?, yes, output).await
+        }
         DataCommand::Exists { key } => exists(session, key.into_vec(), output).await,
         DataCommand::Scan(flags) => scan(session, flags, output).await,
         DataCommand::Keys(flags) => {
@@ -85,6 +87,15 @@ pub(crate) async fn run(
             status::watch(session, output, Duration::from_secs(every.into()), count).await
         }
     }
+}
+
+/// Fails if the last command has left a transaction open, which ends with the connection.
+pub(crate) fn check_no_transaction(session: &Router) -> Result<(), Error> {
+    if !session.is_in_transaction() {
+        return Ok(());
+    }
+    let advice = "pass all lines from MULTI to EXEC to one `kvs-client repl`";
+    Err(Error::Condition(format!("the transaction did not run, because MULTI has no EXEC; {advice}")))
 }
 
 async fn get(session: &mut Router, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {

@@ -152,6 +152,9 @@ impl Prompt {
             }
             break;
         }
+        if let Err(error) = command::check_no_transaction(&session) {
+            self.fail(&error, self.output);
+        }
         self.exit.map_or(Ok(()), |exit| Err(Error::Reported(exit)))
     }
 

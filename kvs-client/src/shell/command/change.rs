@@ -109,6 +109,17 @@ pub(super) async fn add(session: &mut Router, key: Vec<u8>, by: i64, output: Out
     output.report(&sum.to_string(), &about(&key, "sum", sum))
 }
 
+/// The prefix that the flags of `clear` name. An unset variable of a shell must not select all keys.
+pub(super) fn prefix_to_clear(prefix: Option<OsString>, all: bool) -> Result<Vec<u8>, Error> {
+    match (prefix, all) {
+        (None, true) => Ok(Vec::new()),
+        (Some(prefix), false) if !prefix.is_empty() => Ok(prefix.into_vec()),
+        _ => {
+            Err(Error::Usage("give either a --prefix that is not empty, or --all for all keys of the database".into()))
+        }
+    }
+}
+
 /// Removes all keys with a prefix. Without `yes`, only counts the keys.
 pub(super) async fn clear(session: &mut Router, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
     refuse_pattern(session, &[session.database], &prefix).await?;

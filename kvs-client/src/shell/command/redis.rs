@@ -33,7 +33,7 @@ const WAITING: [&str; 10] =
     ["blpop", "brpop", "blmove", "brpoplpush", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup"];
 /// The commands that cover only one shard, each with the command of this client that covers all.
 const OF_ONE_SHARD: [(&str, &str); 5] =
-    [("scan", "scan"), ("keys", "keys"), ("dbsize", "count"), ("flushdb", "clear"), ("flushall", "clear")];
+    [("scan", "scan"), ("keys", "keys"), ("dbsize", "count"), ("flushdb", "clear --all"), ("flushall", "clear --all")];
 /// The commands whose error may come from a script that has already changed keys.
 const SCRIPTS: [&str; 3] = ["eval", "evalsha", "fcall"];
 /// The advice for a command without a reply.
@@ -97,8 +97,25 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
     }
     // Each name of an UNSUBSCRIBE has a reply of its own.
     session.redis = (!name.ends_with("unsubscribe")).then_some(redis);
-    let Some(text) = reply.error() else { return print(&reply, output) };
-    Err(refusal(session.target_name(), &without_secrets(text, words)))
+    if let Some(text) = reply.error() {
+        return Err(refusal(session.target_name(), &without_secrets(text, words)));
+    }
+    let printed = print(&reply, output);
+    if name == "exec" { check_transaction(&reply).and(printed) } else { printed }
+}
+
+/// Fails unless the reply to `EXEC` shows that each command has succeeded.
+fn check_transaction(reply: &Reply) -> Result<(), Error> {
+    let Reply::Array(replies) = reply else {
+        return Err(Error::Condition("the transaction did not run, because a watched key has changed".into()));
+    };
+    match replies.iter().filter_map(Reply::error).count() {
+        0 => Ok(()),
+        failed => Err(Error::Condition(format!(
+            "{failed} of the {} commands of the transaction failed; the others have run",
+            replies.len()
+        ))),
+    }
 }
 
 /// The error for an unknown command quotes its words. They may be a mistyped `AUTH`, or a line of the wrong file.
