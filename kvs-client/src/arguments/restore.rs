@@ -22,7 +22,7 @@ pub(crate) struct KeyFlags {
     /// Restore only those of the keys that changed between --until and this time, as during a bad deploy
     #[arg(long, value_name = "TIME", env = "KVS_RESTORE_CHANGED_UNTIL", value_parser = time::parse, requires = "until")]
     pub(crate) changed_until: Option<u64>,
-    /// Exit with 0 although --changed-until leaves alone the keys that were written after that time
+    /// Exit with 0 although keys keep their later writes: existing keys without --replace, or keys written after --changed-until
     #[arg(long, env = "KVS_RESTORE_KEEP_LATER_WRITES", value_parser = BoolishValueParser::new())]
     pub(crate) keep_later_writes: bool,
     /// With --changed-until, also restore the keys that were written or removed after that time
@@ -80,6 +80,7 @@ impl KeyFlags {
     fn check_later_writes_flags(&self) -> Result<(), Error> {
         let flag = match (self.keep_later_writes, self.undo_later_writes) {
             (false, false) => return Ok(()),
+            (true, false) if !self.replace && self.new_prefix.is_none() => return Ok(()),
             (true, false) => "--keep-later-writes",
             (false, true) => "--undo-later-writes",
             (true, true) => {

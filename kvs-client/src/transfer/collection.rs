@@ -18,7 +18,7 @@ mod versions;
 mod word;
 mod writer;
 
-pub(crate) use digest::{Digest, KEY_STEPS, difference, digests, hash_of_groups};
+pub(crate) use digest::{Digest, KEY_STEPS, Terms, difference, digests, hash_of_groups};
 pub(crate) use endpoint::{Command, Endpoint, StoreEndpoint, for_each_key, refusal};
 pub(crate) use field_times::change_field_times;
 pub(crate) use kind::Kind;

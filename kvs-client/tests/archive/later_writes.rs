@@ -189,7 +189,9 @@ fn later_writes_are_kept_only_with_the_current_archive_of_the_store() {
     let other = scene.member("other");
     let of_other = line.replace(&server.addr.to_string(), &other.addr.to_string());
     assert!(refusal(&of_other).contains("needs the archive that this store writes"));
-    assert!(refusal(&line).contains("nothing was restored; left alone 1 key with later writes"));
+    let refused = refusal(&line);
+    assert!(refused.contains("nothing was restored; left alone 1 key with later writes"), "{refused}");
+    assert!(refused.contains("add --as PREFIX"), "{refused}");
     assert_eq!(server.print("get cart:1"), "good\n");
 
     scene.succeed(&format!("{of_other} --undo-later-writes"));
@@ -226,6 +228,7 @@ fn without_replace_a_key_that_was_removed_later_stays_removed() {
     assert_eq!(values(), [bulk("old"), bulk("bad"), bulk("bad"), Reply::Nil, Reply::Nil]);
     assert!(scene.succeed(&format!("{line} --yes --keep-later-writes")).contains("restored 0 keys"));
     assert_eq!(values(), [bulk("old"), bulk("bad"), bulk("bad"), Reply::Nil, Reply::Nil]);
-    scene.succeed(&format!("{line} --yes --undo-later-writes"));
+    let undone = scene.run(&format!("{line} --yes --undo-later-writes"));
+    assert!(undone.code == Some(1) && undone.errors.contains("2 existing keys kept another value"), "{undone:?}");
     assert_eq!(values(), ["old", "bad", "bad", "old", "old"].map(bulk));
 }

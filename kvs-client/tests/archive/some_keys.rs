@@ -81,7 +81,9 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     assert_eq!(client.run("LPOP old:jobs"), bulk("b"));
     at(&before, "--key jobs --as old: --yes", 1, "another --as");
     assert_eq!(["LPOP old:jobs", "GET jobs:count"].map(|line| client.run(line)), [bulk("c"), bulk("2")]);
-    at(&before, "--prefix cart: --key cart:2 --yes", 0, "restored 1 key; 2 existing keys stayed");
+    at(&before, "--prefix cart: --key cart:2 --yes", 1, "because 1 existing key kept another value");
+    assert_eq!(client.run("SREM cart:2 tea"), Reply::Number(1));
+    at(&before, "--prefix cart: --keep-later-writes --yes", 0, "restored 1 key; 2 existing keys stayed");
     let said = at(&before, "--db 0 --replace --yes", 0, "restored 8 keys");
     assert_eq!(content(&server), old);
     at(
@@ -100,6 +102,36 @@ fn keys_return_beside_or_in_place_of_the_present_ones_and_mistakes_change_nothin
     let said = at("before-flush", "--db 1 --yes", 0, "restored 2 keys");
     assert!(said.matches("\nflush: ").count() == 1 && said.contains("2 keys of database 1\n"), "{said}");
     server.run(["--db", "1", "get", "cart:1"]).assert_prints("other\n");
+}
+
+#[test]
+fn a_restore_fails_for_each_existing_key_unless_it_has_the_old_value() {
+    let scene = Scene::new(None);
+    let server = Server::start(&scene.path("data"));
+    let mut client = Client::connect(server.addr);
+    let keys = [
+        ("SET text old EX 900", "SET text new"),
+        ("RPUSH list a b", "LSET list 1 c"),
+        ("HSETEX hash EX 900 FIELDS 1 f old", "HSET hash f new"),
+        ("SADD set a b", "SREM set b"),
+        ("ZADD zset 1.5 a", "ZADD zset 2 a"),
+        ("XADD stream 1-1 f old", "XADD stream 2-1 f new"),
+    ];
+    let large = "for n = 1, 300 do redis.call('RPUSH', 'large', string.rep('x', 8000) .. n) end";
+    client.ask(&["EVAL", large, "0"]);
+    let others = ["XGROUP CREATE stream mail 0", "XREADGROUP GROUP mail ann STREAMS stream >", "SET lost old"];
+    for line in keys.map(|(create, _)| create).into_iter().chain(others) {
+        client.run(line);
+    }
+    scene.succeed(&format!("kvs-client --addr {} backup monday", server.addr));
+
+    client.run("DEL lost");
+    scene.restore_keys(&server, "--from monday --db 0 --yes", 0, "restored 1 key; 7 existing keys stayed");
+    for line in keys.map(|(_, change)| change).into_iter().chain(["DEL lost"]) {
+        client.run(line);
+    }
+    scene.restore_keys(&server, "--from monday --db 0 --yes", 1, "because 6 existing keys kept another value");
+    assert_eq!(client.run("MGET lost text"), Reply::Array(vec![bulk("old"), bulk("new")]));
 }
 
 #[test]

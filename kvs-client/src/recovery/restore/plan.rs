@@ -2,7 +2,7 @@
 //!
 //! Invariants: the store is not changed until all old keys were read and the user has agreed. Success means that each
 //! key or prefix has matched an old key, that at least one key was stored or left alone, and that no key was left alone
-//! without `--keep-later-writes`.
+//! or kept another value without `--keep-later-writes`.
 
 use std::time::Duration;
 
@@ -133,6 +133,9 @@ impl<'a> KeyRestore<'a> {
             return Err(Error::Reported(self.declined_code));
         }
 
+        let has_kept_keys = survey.existing > 0 && !self.flags.replace && !self.flags.keep_later_writes;
+        let database = self.selection.database;
+        let equal = if has_kept_keys { old.count_equal(&self.session, database, prefix).await? } else { 0 };
         let undo = if can_undo && self.flags.replace && survey.existing > 0 { self.present().await? } else { None };
         let mut imported = Imported::default();
         let result = old.import(&mut self.session, prefix, self.flags.replace, versions, &mut imported).await;
@@ -171,7 +174,24 @@ impl<'a> KeyRestore<'a> {
         (object["restored"], object["kept"], object["undo"], object["done"]) =
             (json!(restored), json!(kept), json!(undo), json!(true));
         self.output.report(&escape::line(&format!("restored {}{notes}", counted(restored, "key"))), &object)?;
-        self.check_none_is_left_alone(&left_alone)
+        self.check_none_is_left_alone(&left_alone)?;
+        self.check_none_differs(kept.saturating_sub(equal))
+    }
+
+    /// An existing key with another value was not restored, such as a queue that its next job has created again.
+    fn check_none_differs(&self, differing: u64) -> Result<(), Error> {
+        if differing == 0 || self.flags.keep_later_writes {
+            return Ok(());
+        }
+        let advice = match self.flags.new_prefix {
+            Some(_) => "repeat the command with another --as",
+            None => {
+                "to get the old values beside the present ones, repeat the command with --as PREFIX. In a script, \
+                 --keep-later-writes gives the exit code 0 for this result"
+            }
+        };
+        let keys = counted(differing, "existing key");
+        Err(Error::Condition(format!("the restore is incomplete, because {keys} kept another value; {advice}")))
     }
 
     /// A key with later writes may still have the damage, so the restore is incomplete unless the user accepts that.
@@ -189,9 +209,11 @@ impl<'a> KeyRestore<'a> {
 
     const fn about_undoing(&self) -> &'static str {
         if self.flags.replace {
-            "Only if the later writes are wrong too, overwrite them with --undo-later-writes"
+            "To get the old values beside the present ones, add --as PREFIX. Only if the later writes are wrong too, \
+             overwrite them with --undo-later-writes"
         } else {
-            "Only if the later removals are wrong too, bring those keys back with --undo-later-writes"
+            "To get the old values under other names, add --as PREFIX. Only if the later removals are wrong too, bring \
+             those keys back with --undo-later-writes"
         }
     }
 

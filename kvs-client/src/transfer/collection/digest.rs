@@ -39,6 +39,15 @@ impl Digest {
         Self { kind: kind.into(), content, expires, field_times: HashMap::new(), ends: expires }
     }
 
+    pub(crate) fn of_string(value: &[u8], ttl_ms: Option<u64>) -> Self {
+        Self::new("string", hash(value), ttl_ms)
+    }
+
+    /// Whether both keys have the same type and value, whatever their TTLs.
+    pub(crate) fn has_value_of(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.content == other.content
+    }
+
     pub(crate) fn is_hash(&self) -> bool {
         self.kind == Kind::Hash.name()
     }
@@ -97,7 +106,7 @@ pub(crate) async fn digests(
     let (mut found, mut collections) = (HashMap::new(), Vec::new());
     while let Some(texts) = strings.next(endpoint).await? {
         for text in texts {
-            found.insert(text.key, Digest::new("string", hash(text.value), text.ttl_ms));
+            found.insert(text.key, Digest::of_string(&text.value, text.ttl_ms));
         }
         report(found.len() as u64 * KEY_STEPS);
     }
@@ -112,9 +121,7 @@ pub(crate) async fn digests(
     reader.begin(database, collections);
     while !reader.is_idle() {
         for part in reader.next(endpoint).await? {
-            terms.add(&part);
-            if part.is_last {
-                let digest = std::mem::take(&mut terms).into_digest(&part);
+            if let Some(digest) = terms.complete(&part) {
                 found.insert(part.key, digest);
             }
         }
@@ -125,12 +132,18 @@ pub(crate) async fn digests(
 
 /// What the parts of a collection add to its digest.
 #[derive(Default)]
-struct Terms {
+pub(crate) struct Terms {
     all: HashSet<u64>,
     field_times: HashMap<u64, Instant>,
 }
 
 impl Terms {
+    /// Adds a part. After the last one, returns the digest, and is ready for the next collection.
+    pub(crate) fn complete(&mut self, part: &Part) -> Option<Digest> {
+        self.add(part);
+        part.is_last.then(|| std::mem::take(self).into_digest(part))
+    }
+
     fn add(&mut self, part: &Part) {
         add_part(part, &mut self.all);
         if part.kind != Kind::Hash {

@@ -15,7 +15,7 @@ use kvs_protocol::{Action, Expected, Update, Verb};
 use serde::Deserialize;
 
 use super::file::FileSource;
-use super::queue::{self, Batch};
+use super::queue::{self, Batch, string_of};
 use super::storer::Storer;
 use crate::arguments::{FileFormat, ImportFlags};
 use crate::connection::databases;
@@ -24,7 +24,7 @@ use crate::error::{Error, cannot_read, cannot_write};
 use crate::input::Lines;
 use crate::interrupt::DeferredSignals;
 use crate::output::{self, print_info};
-use crate::transfer::collection::{StoreEndpoint, Versions};
+use crate::transfer::collection::{Digest, StoreEndpoint, Terms, Versions, digests};
 use crate::transfer::progress::Progress;
 
 /// The name of the file in messages.
@@ -164,6 +164,24 @@ impl OldKeys {
         Ok(tokio::try_join!(self.source()?.read(queue), compare)?.1)
     }
 
+    /// Counts the keys that the store has with their old values, with `prefix` before each.
+    pub(crate) async fn count_equal(&self, session: &Router, database: u8, prefix: &[u8]) -> Result<u64, Error> {
+        let (queue, mut batches) = queue::new(Expected::Anything);
+        let compare = async {
+            let mut store = StoreEndpoint::new(session);
+            let mut terms = Terms::default();
+            let mut equal = 0;
+            while let Some(batch) = batches.next().await {
+                let (names, old): (Vec<_>, Vec<_>) = digests_of(&batch, &mut terms).unzip();
+                let present = digests(&mut store, database.into(), &names, drop).await?;
+                let pairs = old.iter().zip(present).filter_map(|(old, present)| Some((old, present?)));
+                equal += pairs.filter(|(old, present)| old.has_value_of(present)).count() as u64;
+            }
+            Ok(equal)
+        };
+        Ok(tokio::try_join!(self.source()?.read(queue.with_prefix(prefix)), compare)?.1)
+    }
+
     /// Reads the versions that the keys have in the running store. Unless the restore `replaces`, an existing key gets none.
     pub(crate) async fn present_versions(
         &self,
@@ -219,6 +237,14 @@ impl OldKeys {
         }
         result?.0.map(|remarks| remarks.notices.iter().for_each(|notice| print_info(notice)))
     }
+}
+
+/// The keys that a batch completes, each with its digest. `terms` has those of an incomplete collection.
+fn digests_of(batch: &Batch, terms: &mut Terms) -> impl Iterator<Item = (Vec<u8>, Digest)> {
+    let strings = batch.requests.iter().map(string_of);
+    let strings = strings.map(|(key, value, _)| (key.to_vec(), Digest::of_string(value, None)));
+    let parts = batch.parts.iter().map(|batched| &batched.part);
+    parts.filter_map(|part| terms.complete(part).map(|digest| (part.key.clone(), digest))).chain(strings)
 }
 
 /// The keys that a batch completes, each with its type and size. `elements` counts those of an incomplete collection.
