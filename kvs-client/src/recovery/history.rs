@@ -1,9 +1,11 @@
 //! `history`: lists the changes of a key or a prefix. `kvs-server history` reads the archive, here as a child process,
 //! and for `kubectl kvs history` in a Job.
 
+mod undo;
+
 use std::path::Path;
 
-use kvs_objects::archive::changes::{Event, Line};
+use kvs_objects::archive::changes::Line;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::shell::quoted;
 use serde_json::json;
@@ -74,75 +76,22 @@ pub(crate) fn server_flags(query: &HistoryQuery, database: u8, has_db_flag: bool
 /// the command that undoes a line, and the database.
 pub(crate) fn print(lines: &str, query: &HistoryQuery, restore: (&str, u8), output: Output) -> Result<(), Error> {
     let zone = Zone::local();
-    let (mut has_changes, mut mistakes) = (false, Vec::new());
+    let mut changes = Vec::new();
     for text in lines.lines() {
         match serde_json::from_str::<Line>(text) {
             Ok(line) => {
-                mistakes.extend(Mistake::of(&line));
-                has_changes |= line.event.is_change();
                 output.report(&escape::line(&line.text(&zone)), &json!(line))?;
+                changes.extend(line.event.is_change().then_some(line));
             }
             Err(_) => print_info(text),
         }
     }
+    if changes.is_empty() || output == Output::Json {
+        return Ok(());
+    }
+    undo::print(&changes, query, restore, &zone);
     if query.key.is_some() {
-        keep_latest(&mut mistakes);
-    }
-    if output != Output::Json {
-        print_undo_commands(mistakes, query, restore, &zone);
-    }
-    if has_changes && query.key.is_some() && output != Output::Json {
         print_info("these times are right only for this key; to restore several keys, take the time from --prefix");
     }
     Ok(())
-}
-
-/// Changes that a restore can undo.
-struct Mistake {
-    title: String,
-    first_ms: u64,
-    last_ms: u64,
-    is_removal: bool,
-}
-
-impl Mistake {
-    fn of(line: &Line) -> Option<Self> {
-        let (title, last_ms, is_removal) = match &line.event {
-            Event::Keys(burst) if matches!(burst.change.as_str(), "written" | "removed") => {
-                (format!("{} {}", burst.count, burst.change), burst.until_ms, burst.change == "removed")
-            }
-            Event::Removed | Event::Evicted => ("the last removal".to_owned(), line.at_ms, true),
-            Event::Changed(_) | Event::Written(_) => ("the last write".to_owned(), line.at_ms, false),
-            _ => return None,
-        };
-        Some(Self { title, first_ms: line.at_ms, last_ms, is_removal })
-    }
-}
-
-/// Of the many changes of one key, keeps its last removal, and its last write after that.
-fn keep_latest(mistakes: &mut Vec<Mistake>) {
-    let Some(last) = mistakes.pop() else { return };
-    let removal = mistakes.drain(..).rfind(|mistake| mistake.is_removal && !last.is_removal);
-    mistakes.extend(removal.into_iter().chain([last]));
-}
-
-/// Prints a command for each mistake. For a prefix, also prints one for all of them.
-fn print_undo_commands(mut mistakes: Vec<Mistake>, query: &HistoryQuery, (restore, database): (&str, u8), zone: &Zone) {
-    let Some(last_ms) = mistakes.iter().map(|mistake| mistake.last_ms).max() else { return };
-    if let (None, [Mistake { first_ms, .. }, _, ..]) = (&query.key, &mistakes[..]) {
-        mistakes.push(Mistake { title: "all these lines".to_owned(), first_ms: *first_ms, last_ms, is_removal: false });
-    }
-    let mut command = format!("{restore} --db {database}");
-    command.extend(query.key.as_ref().map(|key| format!(" --key={}", quoted(key.as_encoded_bytes()))));
-    let prefix = query.prefix.as_ref().filter(|prefix| !prefix.is_empty());
-    command.extend(prefix.map(|prefix| format!(" --prefix={}", quoted(prefix.as_encoded_bytes()))));
-    command.extend(query.from_store.as_ref().map(|store| format!(" --from-store {}", quoted(store.as_bytes()))));
-    print_info(
-        "to undo a mistake, run one of these commands, with the flags that reach your store; for several lines, take \
-         --until of the first and --changed-until of the last:",
-    );
-    for Mistake { title, first_ms, last_ms, .. } in mistakes {
-        let [before, last] = [first_ms.saturating_sub(1), last_ms].map(|at| zone.exact(at));
-        print_info(&format!("{title}: {command} --until {before} --changed-until {last} --replace"));
-    }
 }

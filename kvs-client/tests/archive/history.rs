@@ -311,6 +311,30 @@ fn the_history_of_a_removed_key_has_the_command_that_restores_it() {
 }
 
 #[test]
+fn the_undo_of_a_queue_that_was_used_again_keeps_its_old_and_its_new_jobs() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let _archiver = scene.archive(&server, "1d");
+    let mut client = Client::connect(server.addr);
+    for line in ["SET lock mine PX 500", "DEL lock", "RPUSH queue:mail old", "DEL queue:mail", "RPUSH queue:mail new"] {
+        client.run(line);
+        moment();
+    }
+    scene.wait_until_archived();
+
+    let notes = |keys: &str| scene.run(&format!("kvs-client history --from TARGET {keys}")).errors;
+    for keys in ["queue:mail", "--prefix queue:"] {
+        let notes = notes(keys);
+        let line = notes.lines().find(|line| line.contains("remov")).expect(&notes);
+        let command = &line[line.find("kvs-client restore").unwrap()..];
+        scene.succeed(&format!("{} --yes --addr {}", command.replace('\'', ""), server.addr));
+        assert_eq!(client.run("LPOP restored:queue:mail"), Reply::Bulk("old".into()), "{notes}");
+        assert_eq!(client.run("LRANGE queue:mail 0 -1"), Reply::Array(vec![Reply::Bulk("new".into())]));
+    }
+    until_slowly("no command restores an expired value", || (!notes("lock").contains("--until")).then_some(()));
+}
+
+#[test]
 fn the_history_of_a_prefix_has_the_time_that_undoes_a_mistake() {
     let scene = Scene::new(None);
     let server = scene.member("data");
