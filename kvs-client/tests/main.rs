@@ -25,6 +25,7 @@ mod output;
 #[cfg(feature = "object-storage")]
 mod providers;
 mod readme;
+mod redis_files;
 mod redis_tls;
 mod rotation;
 mod secrets;

@@ -102,6 +102,9 @@ pub(crate) struct ImportFlags {
     /// The server that reads an RDB or AOF file [default: valkey-server, then redis-server]
     #[arg(long, value_name = "PROGRAM", env = "KVS_IMPORT_RDB_READER")]
     pub(crate) rdb_reader: Option<PathBuf>,
+    /// A module that the reader of an RDB or AOF file loads, such as rejson.so; can be repeated
+    #[arg(long, value_name = "FILE", env = "KVS_IMPORT_RDB_MODULE")]
+    pub(crate) rdb_module: Vec<PathBuf>,
     #[command(flatten)]
     pub(crate) redis: RedisFlags,
 }

@@ -16,6 +16,7 @@ mod follow;
 mod functions;
 mod json;
 mod losses;
+mod module_data;
 mod queue;
 mod rdb;
 mod redis;
@@ -93,7 +94,7 @@ pub(crate) async fn run(
         return Err(Error::Usage("--resume does not work for an RDB or AOF file; importing it again is safe".into()));
     }
     let importing = async {
-        let (_reader, redis) = RdbReader::load(path, &file, flags.rdb_reader.as_deref(), session.timeout).await?;
+        let (_reader, redis) = RdbReader::load(path, file, &flags, session.timeout).await?;
         let source = RedisSource::of_file(session, chosen, redis, &flags, &mut store).await?;
         let import = Import::of_redis(source, session, &mut store, &flags, queue).await?;
         complete(import, session, batches, &flags, output).await

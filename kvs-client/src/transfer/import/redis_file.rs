@@ -10,11 +10,14 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{Error, cannot_read};
 use crate::input::is_rdb;
+use crate::transfer::files::read_at_most;
 
 /// The directory in which Redis 7 keeps the parts of its AOF.
 const AOF_DIRECTORY: &str = "appendonlydir";
 /// The endings of these parts.
 const PARTS: [&str; 3] = [".base.rdb", ".base.aof", ".incr.aof"];
+/// A snapshot names the version of its server within this many bytes.
+const VERSION_BYTES: u64 = 128;
 
 /// The data of Redis, with absolute paths.
 pub(super) enum RedisFile {
@@ -24,7 +27,7 @@ pub(super) enum RedisFile {
 }
 
 impl RedisFile {
-    /// `None` if the path names something else.
+    /// `None` if the path names something else, or an empty file.
     pub(super) fn of(path: &Path) -> Result<Option<Self>, Error> {
         let (name, unreadable) = (path.to_string_lossy(), |error| cannot_read(path, &error));
         if path.is_dir() {
@@ -47,6 +50,9 @@ impl RedisFile {
         // An RDB file ends with a mark and a checksum. In an AOF, commands follow them.
         let (mut start, mut end, bytes) = ([0; 9], [0; 9], file.metadata().map_err(unreadable)?.len());
         let _ = file.read_exact_at(&mut start, 0).and_then(|()| file.read_exact_at(&mut end, bytes - 9));
+        if bytes == 0 {
+            return Ok(None);
+        }
         let is_aof = name.ends_with(".aof") || start.starts_with(b"*2\r\n$6\r\nS") || start.starts_with(b"#TS:");
         let absolute = || path.canonicalize().map_err(unreadable);
         Ok(match is_rdb(&start) {
@@ -82,6 +88,14 @@ impl RedisFile {
         }
     }
 
+    /// The part that may be a snapshot, or begin with one.
+    pub(super) fn base(&mut self) -> &mut PathBuf {
+        match self {
+            Self::Rdb(file) => file,
+            Self::Aof(parts) => &mut parts[0],
+        }
+    }
+
     /// Links the files into the directory of a reader, and returns the settings with which it loads them.
     pub(super) fn arrange(&self, directory: &Path) -> io::Result<&'static [&'static str]> {
         let parts = match self {
@@ -111,6 +125,17 @@ impl RedisFile {
             "0",
         ])
     }
+}
+
+/// The server that has written a snapshot, such as `redis 8.2.1`.
+pub(super) fn writer_of(snapshot: &Path) -> Option<String> {
+    let start = read_at_most(snapshot, VERSION_BYTES).ok().filter(|start| is_rdb(start))?;
+    ["valkey", "redis"].into_iter().find_map(|server| {
+        let field = format!("{server}-ver");
+        let position = memchr::memmem::find(&start, field.as_bytes())?;
+        let (length, rest) = start[position + field.len()..].split_first()?;
+        Some(format!("{server} {}", rest.get(..usize::from(*length))?.escape_ascii()))
+    })
 }
 
 fn files_in(directory: &Path) -> impl Iterator<Item = PathBuf> {
