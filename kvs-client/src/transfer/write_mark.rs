@@ -52,6 +52,11 @@ impl WriteMark {
         Some(())
     }
 
+    /// Whether both marks were read from one running store.
+    pub(super) fn is_of_same_store(&self, other: &Self) -> bool {
+        self.epochs.iter().any(|epoch| other.epochs.contains(epoch))
+    }
+
     /// The loss, unless the marks before and after a copy prove that the store had no write.
     pub(super) fn compare(before: Option<&Self>, after: Option<&Self>) -> Option<Finding> {
         let (loss, cause) = match before.zip(after) {

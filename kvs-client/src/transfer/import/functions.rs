@@ -1,4 +1,4 @@
-//! `Functions`: copies the libraries of functions from Redis to each shard, unless a prefix limits the import.
+//! `Functions`: copies the libraries of functions from Redis to each shard, or compares them, unless a prefix limits the import.
 //!
 //! Invariant: it deletes only libraries that it has loaded itself.
 
@@ -9,6 +9,8 @@ use crate::connection::redis::{Redis, Reply};
 use crate::error::Error;
 use crate::transfer::collection::StoreEndpoint;
 use crate::transfer::losses::Finding;
+
+const LIST: [&[u8]; 3] = [b"FUNCTION", b"LIST", b"WITHCODE"];
 
 pub(super) struct Functions {
     is_wanted: bool,
@@ -27,17 +29,13 @@ impl Functions {
         if !self.is_wanted {
             return Ok(Vec::new());
         }
-        let listed = redis.all(&[vec![b"FUNCTION", b"LIST", b"WITHCODE"]]).await?.pop().and_then(Reply::into_array);
-        if listed.is_none() && redis.info().await?.number("number_of_libraries") > 0 {
-            let text = "functions were not copied, because Redis refuses FUNCTION LIST; permit that command";
-            return Ok(vec![(Loss::Functions, text.to_owned())]);
-        }
+        let Some(libraries) = list(redis).await? else { return Ok(vec![unlisted("copied")]) };
         for name in &self.loaded {
             store.send_to_all(vec![b"FUNCTION".into(), b"DELETE".into(), name.clone()]).await?;
         }
         self.loaded.clear();
         let mut found = Vec::new();
-        for library in listed.unwrap_or_default() {
+        for library in libraries {
             let field = |name| library.field(name).and_then(Reply::bytes).unwrap_or_default();
             let words = [&b"FUNCTION"[..], b"LOAD"].into_iter().chain(self.replaces.then_some(&b"REPLACE"[..]));
             let replies = store.send_to_all(words.chain([field("library_code")]).map(Vec::from).collect()).await?;
@@ -53,4 +51,38 @@ impl Functions {
         }
         Ok(found)
     }
+
+    /// Returns a loss for each library of Redis that a shard lacks, or has with other code.
+    pub(super) async fn compare(&self, redis: &mut Redis, store: &mut StoreEndpoint) -> Result<Vec<Finding>, Error> {
+        if !self.is_wanted {
+            return Ok(Vec::new());
+        }
+        let Some(libraries) = list(redis).await? else { return Ok(vec![unlisted("compared")]) };
+        let replies = store.send_to_all(LIST.map(Vec::from).into()).await?;
+        let shards = Vec::from_iter(replies.into_iter().map(|reply| reply.into_array().unwrap_or_default()));
+
+        let mut found = Vec::new();
+        for library in libraries {
+            let is_same = |own: &Reply| own.field("library_code") == library.field("library_code");
+            if !shards.iter().all(|shard| shard.iter().any(is_same)) {
+                let name = library.field("library_name").and_then(Reply::bytes).unwrap_or_default().escape_ascii();
+                found.push((Loss::Functions, format!("the store lacks the library {name}, or has other code in it")));
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The libraries of Redis; `None` if it has some, and refuses to list them.
+async fn list(redis: &mut Redis) -> Result<Option<Vec<Reply>>, Error> {
+    let listed = redis.all(&[LIST.into()]).await?.pop().and_then(Reply::into_array);
+    if listed.is_some() {
+        return Ok(listed);
+    }
+    Ok((redis.info().await?.number("number_of_libraries") == 0).then(Vec::new))
+}
+
+/// `done` is a word such as "copied".
+fn unlisted(done: &str) -> Finding {
+    (Loss::Functions, format!("functions were not {done}, because Redis refuses FUNCTION LIST; permit that command"))
 }

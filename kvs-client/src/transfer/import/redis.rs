@@ -73,6 +73,10 @@ impl RedisSource {
         let named = address.database.filter(|_| !flags.redis.all_databases);
         let writes = Writes::begin(&mut redis, named.or(chosen.and(Some(0)))).await?;
         let routes = Routes::of_server(&mut redis, named, chosen, flags).await?;
+        let keeps_database = routes.has_all || routes.pairs.iter().any(|&(from, to)| from == u32::from(to));
+        if keeps_database && writes.are_of(store).await? {
+            return Err(Error::Condition("--from-redis leads to the store itself; check both addresses".into()));
+        }
         Self::of(session, store, redis, routes, writes, flags).await
     }
 

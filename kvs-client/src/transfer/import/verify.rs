@@ -1,4 +1,4 @@
-//! `import --verify`: compares the keys of Redis with those of the store, and names the ones that differ.
+//! `import --verify`: compares the keys and functions of Redis with those of the store, and names the ones that differ.
 //!
 //! Invariant: it changes neither side.
 
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::functions::Functions;
 use super::redis::RedisSource;
 use crate::arguments::ImportFlags;
 use crate::connection::redis::{KeyScan, Reply};
@@ -76,6 +77,8 @@ pub(super) async fn run(
         source.check_choice().await?;
     }
     source.check().await?;
-    losses::accept(&flags.redis.accept_loss, source.lost_keys())?.iter().for_each(|loss| output::print_info(loss));
+    let mut found = source.lost_keys();
+    found.extend(Functions::new(flags).compare(&mut source.redis, &mut store).await?);
+    losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));
     progress.report(output)
 }

@@ -4,7 +4,7 @@
 use crate::arguments::Loss;
 use crate::connection::redis::{Info, Redis};
 use crate::error::Error;
-use crate::transfer::collection::Endpoint as _;
+use crate::transfer::collection::{Endpoint as _, StoreEndpoint};
 use crate::transfer::losses::Finding;
 use crate::transfer::write_mark::WriteMark;
 
@@ -31,6 +31,12 @@ impl Writes {
         } else {
             Self::Unreported
         })
+    }
+
+    /// Whether the source is this very store.
+    pub(super) async fn are_of(&self, store: &mut StoreEndpoint) -> Result<bool, Error> {
+        let Self::OfStore { before: Some(source), .. } = self else { return Ok(false) };
+        Ok(WriteMark::read(store, None).await?.is_some_and(|own| own.is_of_same_store(source)))
     }
 
     /// Takes the present state of Redis. Call it often, because a snapshot hides the writes since the last call.
