@@ -177,9 +177,7 @@ fn ready(server: Server) -> Server {
 
 /// All keys of a store, as sorted lines of an export.
 fn content(server: &Server) -> Vec<String> {
-    let exported = server.run(["export"]);
-    assert_eq!(exported.code, Some(0), "{}", exported.errors);
-    let mut lines: Vec<_> = exported.text().lines().map(without_delivery_time).collect();
+    let mut lines: Vec<_> = server.export().lines().map(without_delivery_time).collect();
     lines.sort();
     lines
 }
@@ -597,7 +595,7 @@ fn jobs_that_0_8_0_has_held_return_to_their_places() {
         r#"{"key":"schedule","type":"zset","elements":[["later","1.5"]]}"#,
     ];
     until_slowly("the jobs have returned", || {
-        let exported = server.print("export --accept-loss writes");
+        let exported = kvs_testing::unmarked(&server.print("export --accept-loss writes"));
         returned.iter().all(|line| exported.lines().any(|found| found == *line)).then_some(())
     });
 }

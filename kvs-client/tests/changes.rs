@@ -92,7 +92,7 @@ fn export_keeps_expiry_and_import_skips_expired_entries() {
     let (lines, table) = (directory.path().join("all.jsonl"), directory.path().join("all.csv"));
     server.run(["set", "k", "v", "--ttl", "1h"]).assert_prints("");
     assert_eq!(server.run(["export".as_ref(), lines.as_os_str()]).code, Some(0));
-    let entry: Value = serde_json::from_str(&fs::read_to_string(&lines).unwrap()).unwrap();
+    let entry: Value = serde_json::from_str(&kvs_testing::unmarked(&fs::read_to_string(&lines).unwrap())).unwrap();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     assert!((now + 3_000..now + 3_601).contains(&(entry["expiresAtMs"].as_u64().unwrap() / 1_000)), "{entry}");
     let listed: Value = serde_json::from_str(server.run(["scan", "--values", "-o", "json"]).text()).unwrap();

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::thread;
 
 use crate::support::redis::{run_commands, servers};
-use crate::support::{Server, run, server, with_input};
+use crate::support::{Server, run, server, unmarked, with_input};
 
 /// One small collection of each type, as `export` writes them, in sorted order.
 const LINES: &str = r#"{"key":"e","type":"stream","elements":[],"lastId":"0-0"}
@@ -31,9 +31,8 @@ fn import(server: &Server, flags: &[&str], lines: &str) -> String {
 
 /// The sorted lines of an export.
 fn exported(server: &Server) -> String {
-    let outcome = server.run(["export"]);
-    assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    let mut lines: Vec<&str> = outcome.text().split_inclusive('\n').collect();
+    let export = server.export();
+    let mut lines: Vec<&str> = export.split_inclusive('\n').collect();
     lines.sort_unstable();
     lines.concat()
 }
@@ -320,7 +319,7 @@ fn collections_use_the_token_and_its_role() {
     let line = queue_line("a", "");
     assert_eq!(with_input(&server, &["import", "-", "--token-file", &reader], line.as_bytes()).code, Some(4));
     import(&server, &["--token-file", &writer], &line);
-    assert_eq!(server.run(["export", "--token-file", &reader]).text(), line);
+    assert_eq!(unmarked(server.run(["export", "--token-file", &reader]).text()), line);
 }
 
 #[test]
@@ -329,7 +328,7 @@ fn an_export_of_a_prefix_fails_for_the_held_jobs_of_its_queues() {
     let server = Server::start_scratch(directory.path());
     run_commands(
         server.addr,
-        "SELECT 2\nHSET kvs:redeliver mail 0 idle 0\nHSET {mail}:held 1:1:1:right a 1:2:2:right b",
+        "SELECT 2\nSET max 1\nHSET kvs:redeliver mail 0 idle 0\nHSET {mail}:held 1:1:1:right a 1:2:2:right b",
     );
 
     let whole = server.succeed("export");
@@ -338,6 +337,6 @@ fn an_export_of_a_prefix_fails_for_the_held_jobs_of_its_queues() {
         let part = server.lose(&format!("export --prefix ma --format {format}"), "held-jobs");
         assert!(part.contains("database 2 had 2 held jobs, of queues such as 'mail'"), "{part}");
     }
-    let other = server.succeed("export --prefix idle");
+    let other = server.succeed("export --prefix idle --accept-loss empty");
     assert!(!other.contains("held"), "{other}");
 }

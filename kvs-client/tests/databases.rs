@@ -50,12 +50,12 @@ fn after_a_refused_select_the_prompt_runs_nothing() {
 #[test]
 fn all_databases_round_trip_through_jsonl_and_csv() {
     let (server, directory) = filled();
-    assert_eq!(server.run(["export"]).text(), LINES);
+    assert_eq!(server.export(), LINES);
     let csv = server.run(["export", "--format", "csv"]);
     assert_eq!(csv.text(), "key,value,encoding,db\nk,zero,,0\nk,two,,2\nk,fifteen,,15\n");
     let other = Server::start(&directory.path().join("other"));
     assert_eq!(with_input(&other, &["import", "-"], &csv.output).code, Some(0));
-    assert_eq!(other.run(["export"]).text(), LINES);
+    assert_eq!(other.export(), LINES);
     assert_eq!(server.run(["export", "--format", "csv", "--db", "0"]).text(), "key,value,encoding\nk,zero,\n");
 
     let foreign =
@@ -80,5 +80,5 @@ fn an_import_into_one_database_never_merges_two() {
         assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:2: --db 7 would merge"), "{outcome:?}");
     }
     import("").assert_fails_naming(7, &["another run", "--db 7"]);
-    assert_eq!(server.run(["export"]).text(), "{\"key\":\"k\",\"value\":\"zero\",\"db\":7}\n");
+    assert_eq!(server.export(), "{\"key\":\"k\",\"value\":\"zero\",\"db\":7}\n");
 }

@@ -19,7 +19,7 @@ fn succeed(server: &Server, directory: &Path, line: &str) -> String {
 }
 
 fn entries(server: &Server) -> Vec<String> {
-    let mut lines: Vec<String> = server.run(["export"]).text().lines().map(str::to_owned).collect();
+    let mut lines: Vec<String> = server.export().lines().map(str::to_owned).collect();
     lines.sort_unstable();
     lines
 }

@@ -70,7 +70,7 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
     import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
-    server.run(["export"]).assert_notes("{\"key\":\"three\",\"value\":\"3\",\"db\":3}\n", "exported 1 keys");
+    assert_eq!(server.export(), "{\"key\":\"three\",\"value\":\"3\",\"db\":3}\n");
     import(&server, &["--from-redis", &format!("redis://{addr}"), "--redis-password-file", file.to_str().unwrap()]);
     server.run(["get", "zero"]).assert_prints("0\n");
     let mut command = server.client(["import"]);

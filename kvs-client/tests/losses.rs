@@ -207,6 +207,33 @@ fn a_prefix_with_a_star_must_match_a_key() {
 }
 
 #[test]
+fn a_prefix_without_a_match_is_an_empty_copy() {
+    let ((source, _source_directory), (target, directory)) = (server(), server());
+    source.succeed("set session 1");
+    let file = directory.path().join("some.jsonl");
+    source.lose(&format!("export {} --prefix sesion", file.display()), "empty");
+    source.lose(&format!("export --to-redis {} --prefix sesion", target.addr), "empty");
+    target.lose(&format!("import --from-redis {} --prefix sesion", source.addr), "empty");
+    target.succeed(&format!("import {}", file.display()));
+}
+
+#[test]
+fn a_comparison_fails_for_the_store_itself_and_for_a_missing_function() {
+    let ((source, _source_directory), (target, _directory)) = (server(), server());
+    let library = r##"FUNCTION LOAD REPLACE "#!lua name=jobs\nredis.register_function('f', function() return 7 end)""##;
+    run_commands(source.addr, library);
+    let verify = format!("import --verify --from-redis {}", source.addr);
+    source.run(verify.split(' ')).assert_fails_naming(1, &["the store itself"]);
+    source.succeed(&format!("import --from-redis redis://{}/2 --db 5", source.addr));
+
+    assert!(target.lose(&verify, "functions").contains("library jobs"));
+    run_commands(target.addr, &library.replace('7', "8"));
+    target.lose(&verify, "functions");
+    run_commands(target.addr, library);
+    target.succeed(&verify);
+}
+
+#[test]
 fn an_address_with_one_database_needs_the_choice_of_the_stores() {
     let ((source, _source_directory), (target, _directory)) = (server(), server());
     run_commands(source.addr, "SET a 1\nSELECT 2\nSET a 1\nSELECT 5\nSET a 1");
@@ -290,7 +317,7 @@ fn a_copy_of_another_store_has_all_databases_and_reports_what_it_lacks() {
         target.succeed(&format!("{import} {choice}"));
     }
 
-    run_commands(source.addr, "HSET kvs:redeliver queue:a 0\nHSET {queue:a}:held 1:1:1:right job");
+    run_commands(source.addr, "RPUSH queue:a job\nHSET kvs:redeliver queue:a 0\nHSET {queue:a}:held 1:1:1:right job");
     target.lose(&format!("{import} --prefix queue:"), "held-jobs");
 }
 

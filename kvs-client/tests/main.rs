@@ -7,6 +7,7 @@ mod busiest;
 mod changes;
 mod collections;
 mod command_line;
+mod cut_exports;
 mod databases;
 mod document;
 mod exit_codes;

@@ -34,7 +34,7 @@ fn versions_compare_as_numbers() {
         let (addr, _requests) = fake::respond_to_lines(move |line| {
             Some(if line == fake::VERSION_REQUEST { fake::server_info(version) } else { r#"{"ok":null}"# })
         });
-        let outcome = run(&mut client(["import", "/dev/null", "--addr", &addr.to_string()]));
+        let outcome = run(&mut client(["import", "/dev/null", "--accept-loss=empty", "--addr", &addr.to_string()]));
         assert_eq!(outcome.code, Some(code), "{version}: {outcome:?}");
     }
 }

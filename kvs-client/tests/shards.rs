@@ -112,7 +112,7 @@ fn an_export_has_all_shards_or_fails() {
     let input = entries(0..100) + "{\"key\":\"a\",\"value\":\"v\",\"db\":3}\n";
     let imported = with_input(&servers[1], &["import", "-", "--if-missing"], input.as_bytes());
     assert!(imported.code == Some(0) && !imported.errors.contains("existed"), "{}", imported.errors);
-    assert_eq!(parsed(run(&servers[0], "export").text()), parsed(&input));
+    assert_eq!(parsed(&servers[0].export()), parsed(&input));
     let (copy, _directory) = server();
     copy.lose(&format!("import --from-redis {}", servers[0].addr), "other-primaries");
 
@@ -174,7 +174,7 @@ fn an_import_follows_a_move_and_readers_notice_it() {
     feed();
     let imported = import.wait_with_output().unwrap();
     assert!(imported.status.success(), "{imported:?}");
-    assert_eq!(parsed(run(&second, "export").text()), parsed(&(entries(0..count) + &large)));
+    assert_eq!(parsed(&second.export()), parsed(&(entries(0..count) + &large)));
 
     let exported = export.wait_with_output().unwrap();
     let errors = String::from_utf8(exported.stderr).unwrap();
@@ -219,8 +219,7 @@ fn a_lost_shard_serves_its_slots_again_after_a_forfeit() {
     first.run(["forfeit", "--shard", "1"]).assert_fails_naming(2, &["--yes"]);
     first.succeed("forfeit --shard 1 --yes");
     first.succeed("set a new");
-    let exported = first.run(["export"]);
-    assert_eq!(exported.text(), "{\"key\":\"b\",\"value\":\"kept\"}\n{\"key\":\"a\",\"value\":\"new\"}\n");
+    assert_eq!(first.export(), "{\"key\":\"b\",\"value\":\"kept\"}\n{\"key\":\"a\",\"value\":\"new\"}\n");
 }
 
 #[test]

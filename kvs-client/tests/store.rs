@@ -64,7 +64,7 @@ fn collections_reach_the_pod() {
         (setup.directory.path().join("all.jsonl"), "{\"key\":\"l\",\"type\":\"list\",\"elements\":[\"a\"]}\n");
     std::fs::write(&file, line).unwrap();
     assert_eq!(setup.run(["import", file.to_str().unwrap()]).code, Some(0));
-    assert_eq!(setup.run(["export"]).text(), line);
+    assert_eq!(support::unmarked(setup.run(["export"]).text()), line);
 }
 
 #[test]
@@ -331,10 +331,11 @@ fn an_export_survives_the_death_of_the_pod() {
     let output = child.wait_with_output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     assert_eq!(status.code(), Some(0), "{errors}");
-    let sorted = |file: &std::path::Path| {
-        let mut lines: Vec<String> = std::fs::read_to_string(file).unwrap().lines().map(str::to_owned).collect();
+    let [exported, imported] = [all, file].map(|file| std::fs::read_to_string(file).unwrap());
+    let sorted = |text: &str| {
+        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         lines.sort_unstable();
         lines
     };
-    assert!(sorted(&all) == sorted(&file), "every key is there once");
+    assert!(sorted(&support::unmarked(&exported)) == sorted(&imported), "every key is there once");
 }

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use support::{Outcome, Server, fake, is_full, run, server, until};
+use support::{Outcome, Server, fake, is_full, run, server, unmarked, until};
 
 fn arguments<'a>(verb: &'a str, file: &'a Path, more: &'a [&'a str]) -> Vec<&'a std::ffi::OsStr> {
     [verb.as_ref(), file.as_os_str()].into_iter().chain(more.iter().map(AsRef::as_ref)).collect()
@@ -34,9 +34,14 @@ fn write_bytes(file: &Path, keys: u32) {
     fs::write(file, text).unwrap();
 }
 
-/// The lines of a file in sorted order, because an export writes the keys in no particular order.
-fn sorted(file: &Path) -> Vec<String> {
-    let mut lines: Vec<String> = fs::read_to_string(file).unwrap().lines().map(str::to_owned).collect();
+/// The lines of an exported file, without its marks.
+fn exported(file: &Path) -> String {
+    unmarked(&fs::read_to_string(file).unwrap())
+}
+
+/// Sorts lines, because an export writes the keys in no particular order.
+fn sorted(lines: &str) -> Vec<String> {
+    let mut lines: Vec<String> = lines.lines().map(str::to_owned).collect();
     lines.sort_unstable();
     lines
 }
@@ -61,7 +66,7 @@ fn a_store_round_trips_through_jsonl_and_csv() {
         assert!(outcome.errors.starts_with("imported 3007 keys in "), "{}", outcome.errors);
         let again = directory.path().join("again.jsonl");
         assert_eq!(other.run(arguments("export", &again, &[])).code, Some(0));
-        assert!(sorted(&again) == sorted(&file("all.jsonl")), "{format} lost something");
+        assert!(sorted(&exported(&again)) == sorted(&exported(&file("all.jsonl"))), "{format} lost something");
     }
 
     let some = server.run(["export", "--prefix", "a", "--format", "csv"]);
@@ -86,7 +91,10 @@ fn many_binary_keys_round_trip_through_jsonl_and_csv() {
     other.run(["count"]).assert_prints(&format!("{keys}\n"));
     // Compare the result with another export, because two exports always encode the same bytes in the same way.
     assert_eq!(server.run(arguments("export", &file("same.jsonl"), &[])).code, Some(0));
-    assert!(sorted(&file("last.jsonl")) == sorted(&file("same.jsonl")), "something was lost or changed");
+    assert!(
+        sorted(&exported(&file("last.jsonl"))) == sorted(&exported(&file("same.jsonl"))),
+        "something was lost or changed"
+    );
 }
 
 #[test]
@@ -107,7 +115,7 @@ fn an_export_never_overwrites_and_is_renamed_only_when_complete() {
     assert_eq!(run(server.client(arguments("export", &file, &[])).env("KVS_ADDR", &unused)).code, Some(3));
     assert!(!file.exists());
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
-    assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
+    assert_eq!(exported(&file), "{\"key\":\"k\",\"value\":\"v\"}\n");
     assert!(!directory.path().join("all.jsonl.partial").exists());
 }
 
@@ -125,7 +133,7 @@ fn two_exports_never_write_into_one_file() {
     // A killed export leaves its partial file behind, and the next export replaces that file.
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
-    assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
+    assert_eq!(exported(&file), "{\"key\":\"k\",\"value\":\"v\"}\n");
     // If an older version of the client is killed just before it finishes, its partial file can remain as a hard link
     // to the finished export. The next export must not overwrite the finished export through that link.
     let kept = directory.path().join("kept.jsonl");
@@ -133,7 +141,7 @@ fn two_exports_never_write_into_one_file() {
     fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();
     server.run(["set", "k", "later"]).assert_prints("");
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
-    assert_eq!(fs::read_to_string(&kept).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
+    assert_eq!(exported(&kept), "{\"key\":\"k\",\"value\":\"v\"}\n");
 }
 
 #[test]
@@ -151,8 +159,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &addr.to_string()]));
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
     assert!(outcome.errors.contains("all.jsonl: ") && outcome.errors.contains("all.jsonl.partial"));
-    let partial = fs::read_to_string(directory.path().join("all.jsonl.partial")).unwrap();
-    assert_eq!(partial, "{\"key\":\"a\",\"value\":\"1\"}\n");
+    assert_eq!(exported(&directory.path().join("all.jsonl.partial")), "{\"key\":\"a\",\"value\":\"1\"}\n");
 }
 
 /// This export needs only one write to its file. The write fails, and the export receives the error only after it has
@@ -376,7 +383,7 @@ fn a_killed_export_resumes_without_losing_entries() {
     let Outcome { code, errors, .. } = run(command.stderr(Stdio::piped()));
     assert_eq!(code, Some(0), "{errors}");
     assert!(errors.contains("continuing after ") && !errors.contains("starting again"), "{errors}");
-    assert!(sorted(&file) == sorted(&input));
+    assert!(sorted(&exported(&file)) == sorted(&fs::read_to_string(&input).unwrap()));
     assert!(!checkpoint.exists());
 }
 
@@ -439,7 +446,7 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &server()]));
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     assert!(outcome.errors.contains("restarted"), "{}", outcome.errors);
-    assert_eq!(sorted(&file), [r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#]);
+    assert_eq!(sorted(&exported(&file)), [r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#]);
     // An export into a pipe fails, because it can't discard its earlier output and restart.
     let outcome = run(&mut support::client(["export", "--addr", &server()]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);

@@ -16,6 +16,7 @@ mod bucket;
 mod cloud;
 mod error;
 mod location;
+pub mod marks;
 pub mod origin;
 pub mod selection;
 pub mod shards;

@@ -49,7 +49,9 @@ fn with_store() -> TempDir {
     here
 }
 
+/// The lines of a dump, without its marks, or of a scan.
 fn lines(text: &str) -> BTreeMap<String, Value> {
+    let text = if text.contains("totalLines") { kvs_testing::unmarked(text) } else { text.to_owned() };
     text.lines().map(|line| (line.to_owned(), serde_json::from_str(line).unwrap())).collect()
 }
 
@@ -369,8 +371,11 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let store = KvStore::open(here.path().join("volume/data")).unwrap();
     store.set("since", "then").unwrap();
     store.close().unwrap();
-    assert_eq!(report(here.path(), &restore)["restoredBefore"], true);
-    assert_names(&succeed(here.path(), &restore), &["volume/data", "already"]);
+    let (code, out, err) = run(here.path(), &[&restore[..], &["--json"]].concat());
+    assert_eq!((code, out.as_str()), (Some(1), "{\"restoredBefore\":true}\n"));
+    assert_names(&err, &["volume/data", "already", "--replace"]);
+    let in_pod = [&restore[..], &["--termination-log", "end"]].concat();
+    assert_names(&succeed(here.path(), &in_pod), &["volume/data", "already"]);
     assert!(succeed(here.path(), &["dump", "--data-dir", "volume/data"]).contains("since"));
     assert!(
         succeed(here.path(), &["verify", "--data-dir", "volume/data"]).starts_with("sound: "),
@@ -469,7 +474,7 @@ fn a_backup_with_wrong_checksums_is_not_restored() {
     shell("mv list backup/BACKUP");
     succeed(here.path(), &restore);
     shell("rm -r backup backup.sha256");
-    assert_eq!(report(here.path(), &restore)["restoredBefore"], true, "with the checksum, the backup is not needed");
+    assert!(run(here.path(), &restore).2.contains("already restored"), "with the checksum, the backup is not needed");
     let (code, _, err) = run(here.path(), &["restore", "--from", "b", "--data-dir", "d", "--sha256", "ABC"]);
     assert!(code == Some(2) && err.contains("--sha256") && err.contains("64"), "{err}");
 }
@@ -604,6 +609,25 @@ fn a_closed_output_pipe_is_not_an_error() {
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
+#[test]
+fn a_closed_output_pipe_does_not_hide_damage() {
+    let here = with_store();
+    damage(&here.path().join("kvs"), "value 7");
+    for name in ["verify", "repair"] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let ended = command().current_dir(here.path()).arg(name).stdout(closed).output().unwrap();
+        assert_eq!(ended.status.code(), Some(74), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_dump_of_a_prefix_without_a_match_fails() {
+    let here = with_store();
+    let (code, _, err) = run(here.path(), &["dump", "--prefix", "kye"]);
+    assert!(code == Some(1) && err.ends_with("--accept-loss empty\n"), "{err}");
+    assert_eq!(run(here.path(), &["dump", "--prefix", "kye", "--accept-loss", "empty"]).0, Some(0));
 }
 
 #[test]

@@ -134,7 +134,7 @@ fn held_jobs_are_a_loss() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &["--data-dir", "data", "--redeliver", "db2=jobs"]);
     let mut worker = Client::connect(server.addr);
-    for line in ["HSET {seat}:held by ann", "SELECT 2", "RPUSH jobs job", "BRPOP jobs 1"] {
+    for line in ["SET seat 7", "HSET {seat}:held by ann", "SELECT 2", "RPUSH jobs job", "BRPOP jobs 1"] {
         assert_eq!(error(&worker.run(line)), None);
     }
     server.kill();
@@ -143,6 +143,7 @@ fn held_jobs_are_a_loss() {
     assert_names(&dump("").assert_is(1, "REDIS0009").errors, &["'jobs' of database 2", "--accept-loss held-jobs"]);
     dump("--prefix job").assert_is(1, "REDIS0009");
     dump("--prefix seat").assert_is(0, "REDIS0009");
+    dump("--prefix saet").assert_is(1, "REDIS0009");
     assert_eq!(dump("--accept-loss held-jobs").assert_is(0, "REDIS0009").count("{jobs}:held"), 1);
 }
 

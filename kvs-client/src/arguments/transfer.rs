@@ -58,6 +58,10 @@ impl FileName {
 /// The ways in which a copy can differ from its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Loss {
+    /// Lines that are missing from an export or a dump, as after `head` or `grep`
+    Lines,
+    /// An empty input, or a --prefix that matches no key
+    Empty,
     /// Keys that can't be copied, such as the types of modules
     Keys,
     /// Hashes, lists, sets, sorted sets and streams, which CSV can't hold

@@ -133,15 +133,23 @@ impl Scan {
 
 /// Refuses a prefix with a `*` that no key of these databases has, because it was meant as a pattern.
 pub(crate) async fn refuse_pattern(session: &mut Router, databases: &[u8], prefix: &[u8]) -> Result<(), Error> {
-    if !prefix.contains(&b'*') {
-        return Ok(());
+    if prefix.contains(&b'*') && !has_prefix(session, databases, prefix).await? {
+        return Err(no_wildcard(prefix));
     }
+    Ok(())
+}
+
+/// Whether a key of these databases has the prefix.
+pub(crate) async fn has_prefix(session: &mut Router, databases: &[u8], prefix: &[u8]) -> Result<bool, Error> {
     for &database in databases {
-        if Scan::new(database, prefix.to_vec(), false).count(session).await? > 0 {
-            return Ok(());
+        let mut scan = Scan::new(database, prefix.to_vec(), false);
+        while let Some(page) = scan.next_page(session, u64::MAX).await? {
+            if !page.is_empty() {
+                return Ok(true);
+            }
         }
     }
-    Err(no_wildcard(prefix))
+    Ok(false)
 }
 
 /// The error for a prefix with a `*` that no key has.

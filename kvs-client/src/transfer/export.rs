@@ -25,7 +25,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use crate::arguments::ExportFlags;
 use crate::connection::release;
-use crate::connection::scan::refuse_pattern;
+use crate::connection::scan::has_prefix;
 use crate::connection::shards::Router;
 use crate::error::{Error, cannot_write};
 use crate::escape;
@@ -54,9 +54,11 @@ pub(crate) async fn run(
     release::check_store(session).await?;
 
     let prefix = flags.prefix.as_encoded_bytes();
-    if prefix.contains(&b'*') {
+    if !prefix.is_empty() {
         let pages = Pages::open(session, chosen, prefix.to_vec(), None).await?;
-        refuse_pattern(session, pages.databases(), prefix).await?;
+        if !has_prefix(session, pages.databases(), prefix).await? {
+            losses::accept_unmatched(&flags.accept_loss, prefix)?;
+        }
     }
 
     match &flags.to_redis {
@@ -139,11 +141,12 @@ impl<'a> Export<'a> {
         let prefix = escape::bytes(self.flags.prefix.as_encoded_bytes());
         let what = format!("export {} of '{prefix}'{}", self.encoder.description(), database_flag(self.chosen));
         let checkpoint = Checkpoint::open(&self.flags.file, what, session.target_name(), session.store_id().await?)?;
-        let Some(Written { keys, cursor, mark, expiring }) = file.resume(checkpoint)? else { return Ok(()) };
+        let Some(Written { keys, lines, cursor, mark, expiring }) = file.resume(checkpoint)? else { return Ok(()) };
 
         self.source.pages.seek(cursor);
         self.source.mark = mark;
         self.is_first = false;
+        self.encoder.lines = self.encoder.lines.and(Some(lines));
         self.encoder.expiring = expiring;
         self.progress = Progress::new("exported", keys, self.source.pages.total);
         Ok(())
@@ -186,7 +189,8 @@ impl<'a> Export<'a> {
     fn written(&self) -> Option<Written> {
         let cursor = self.source.pages.cursor().filter(|_| !self.encoder.has_left_out())?;
         let mark = self.source.mark.clone();
-        Some(Written { keys: self.progress.done, cursor, mark, expiring: self.encoder.expiring })
+        let lines = self.encoder.lines.unwrap_or_default();
+        Some(Written { keys: self.progress.done, lines, cursor, mark, expiring: self.encoder.expiring })
     }
 
     /// Fails if the complete output lacks something that the user has not accepted.
@@ -214,9 +218,9 @@ impl<'a> Export<'a> {
         }
     }
 
-    /// Reads, counts and encodes the next page; `None` after the last one.
+    /// Reads, counts and encodes the next page; `None` after the end of the output.
     async fn next_page(&mut self, session: &mut Router) -> Result<Option<Vec<u8>>, Error> {
-        let Some((database, page)) = self.source.pages.next(session).await? else { return Ok(None) };
+        let Some((database, page)) = self.source.pages.next(session).await? else { return Ok(self.encoder.finish()) };
         self.progress.count(page.keys(), self.progress.done + page.keys());
         Ok(Some(self.encoder.page(database, &page, std::mem::take(&mut self.is_first))))
     }

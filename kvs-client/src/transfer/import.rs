@@ -32,14 +32,13 @@ use tokio::task::JoinHandle;
 
 use crate::arguments::{FileFormat, FileName, ImportFlags, Loss};
 use crate::connection::release;
-use crate::connection::scan::no_wildcard;
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::input::{self, Lines, Position};
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
 use crate::transfer::collection::StoreEndpoint;
-use crate::transfer::losses::conclude;
+use crate::transfer::losses::{accept_unmatched, conclude};
 use crate::transfer::progress::Progress;
 use crate::transfer::resume::{Checkpoint, database_flag};
 
@@ -160,8 +159,8 @@ impl Import {
         flags: &ImportFlags,
         queue: Queue,
     ) -> Result<Self, Error> {
-        if source.prefix.contains(&b'*') && !source.has_keys().await? {
-            return Err(no_wildcard(&source.prefix));
+        if !source.prefix.is_empty() && !source.has_keys().await? {
+            accept_unmatched(&flags.redis.accept_loss, &source.prefix)?;
         }
 
         let evictions = losses::store_evictions(session).await?;

@@ -6,6 +6,7 @@ use clap::ValueEnum as _;
 
 use crate::arguments::Loss;
 use crate::connection::redis::Redis;
+use crate::connection::scan::no_wildcard;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::output::print_info;
@@ -39,6 +40,15 @@ pub(super) fn conclude(outcome: &str, accepted: &[Loss], found: Vec<Finding>) ->
 pub(super) fn evicted(redis: &Redis) -> Option<Finding> {
     let count = Some(redis.evicted()).filter(|count| *count > 0)?;
     Some((Loss::Evicted, format!("Redis has evicted {count} keys meanwhile, because its maxmemory is too low")))
+}
+
+/// Refuses a copy whose prefix matches no key, unless the user has accepted an empty copy.
+pub(super) fn accept_unmatched(accepted: &[Loss], prefix: &[u8]) -> Result<(), Error> {
+    if prefix.contains(&b'*') {
+        return Err(no_wildcard(prefix));
+    }
+    let text = format!("no key has the prefix '{}'", excerpt(prefix));
+    conclude("nothing was copied", accepted, vec![(Loss::Empty, text)])
 }
 
 /// The number of keys in a database that only the target of a copy has, and the first of them.

@@ -53,6 +53,9 @@ pub(crate) struct State {
     /// Export: the number of keys in the completed part that have lost their expiry.
     #[serde(default)]
     pub(crate) expiring: u64,
+    /// Export: the number of JSON lines in the completed part, from its marked first line on.
+    #[serde(default)]
+    pub(crate) json_lines: u64,
 }
 
 /// A checkpoint and its file.
@@ -84,6 +87,7 @@ impl Checkpoint {
             collections: false,
             mark: None,
             expiring: 0,
+            json_lines: 0,
         };
         let state = match read(&path)? {
             Some(found) => check_same_work(&path, found, first)?,

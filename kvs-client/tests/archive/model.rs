@@ -249,7 +249,7 @@ impl World {
         self.counts.0 += 1;
         let key = |line| serde_json::from_str::<Value>(line).unwrap()["key"].as_str().unwrap().to_owned();
         let dump = self.scene.succeed("kvs-server dump --data-dir copy");
-        Some(dump.lines().map(key).collect())
+        Some(kvs_testing::unmarked(&dump).lines().map(key).collect())
     }
 
     fn check_the_past(&mut self) {

@@ -29,7 +29,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use kvs_testing::{Group, ServerProcess, clean_command, until_within};
-pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, tool, until};
+pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, tool, unmarked, until};
 
 /// The exit code and output of a command.
 #[derive(Debug, PartialEq, Eq)]
@@ -242,6 +242,12 @@ impl Server {
         let outcome = self.run(line.split(' '));
         assert_eq!(outcome.code, Some(0), "{line}: {}", outcome.errors);
         outcome.text().to_owned()
+    }
+
+    /// Exports all keys, and returns the lines without their marks.
+    #[track_caller]
+    pub fn export(&self) -> String {
+        unmarked(&self.print("export"))
     }
 
     /// Kills the server with SIGKILL.

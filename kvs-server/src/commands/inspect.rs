@@ -10,13 +10,14 @@ use kvs_engine::Backend;
 use kvs_engine::backup::{GROUP_KEYS, is_of_group};
 use kvs_engine::database::{OWN, split};
 use kvs_engine::moving::SHARD_KEY;
+use kvs_objects::marks::Marked;
 use kvs_objects::selection::Selection;
 use kvs_protocol::queues::queue_of_held;
 use kvs_protocol::shards::slot_of;
 use serde::de::IgnoredAny;
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
-use super::losses::{Loss, Losses, conclude};
+use super::losses::{Loss, Losses, conclude, unmatched};
 use super::own_key::{owned_slots, read_json};
 use super::rdb::{self, Target};
 use super::result::{Verdict, stdout_error, succeed, to_json};
@@ -74,9 +75,11 @@ impl Dump {
         }
         if self.salvage {
             let plan = kvs_engine::repair::plan(require_kvs(self.data_dir.choose()?, "repair")?)?;
+            let mut out = Marked::new(out);
             plan.dump(&mut |line| {
                 out.write_all(line).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
+            out.finish().map_err(stdout_error)?;
             return Ok(if plan.loses_data() { Verdict::Damaged } else { Verdict::Sound });
         }
         let store = self.data_dir.open(Mode::Read, Some("export"))?;
@@ -104,14 +107,14 @@ impl Dump {
 
 fn print_all(store: &dyn Backend, accepted: &[Loss], out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let libraries: BTreeMap<String, IgnoredAny> = read_json(store, [OWN, b"functions"].concat())?.unwrap_or_default();
-    let verdict = print(store, &|_, _| true, true, None, out)?;
+    print_marked(store, &|_, _| true, out)?;
 
     if !libraries.is_empty() {
         let names = Vec::from_iter(libraries.into_keys()).join(", ");
         let description = format!("the functions of these libraries are not in the dump: {names}; a backup has them");
         conclude(Losses::from([(Loss::Functions, description)]), accepted)?;
     }
-    Ok(verdict)
+    Ok(Verdict::Sound)
 }
 
 fn print_prefix(
@@ -128,13 +131,29 @@ fn print_prefix(
         }
         has_prefix
     };
-    let verdict = print(store, &is_wanted, true, None, out)?;
+    let lines = print_marked(store, &is_wanted, out)?;
 
     if let Some(key) = left_out.get() {
         let description = format!("--prefix leaves out the held jobs in keys such as {key}; a backup has them");
         conclude(Losses::from([(Loss::HeldJobs, description)]), accepted)?;
     }
-    Ok(verdict)
+    if lines == 0 {
+        conclude(Losses::from([unmatched(prefix)]), accepted)?;
+    }
+    Ok(Verdict::Sound)
+}
+
+/// Prints a dump with the marks that show a cut. Returns the number of its lines.
+fn print_marked(
+    store: &dyn Backend,
+    is_wanted: &dyn Fn(u8, &[u8]) -> bool,
+    out: &mut dyn Write,
+) -> Result<u64, ServerError> {
+    let mut out = Marked::new(out);
+    print(store, is_wanted, true, None, &mut out)?;
+    let lines = out.lines();
+    out.finish().map_err(stdout_error)?;
+    Ok(lines)
 }
 
 /// Prints the keys that `is_wanted` accepts with their databases, and closes the store.

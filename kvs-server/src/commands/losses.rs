@@ -18,10 +18,17 @@ pub(super) enum Loss {
     FieldExpiry,
     /// In an RDB file, the stream entries whose encoding depends on the release of the target
     StreamEntries,
+    /// All keys, because none has the prefix
+    Empty,
 }
 
 /// The description of each kind of loss in a dump.
 pub(super) type Losses = BTreeMap<Loss, String>;
+
+/// The loss of a dump whose prefix no key has. Such a prefix is probably mistyped.
+pub(super) fn unmatched(prefix: &[u8]) -> (Loss, String) {
+    (Loss::Empty, format!("no key has the prefix '{}'", prefix.escape_ascii()))
+}
 
 /// Ends a dump that has written all that it can. Prints the accepted losses, and fails if there are others.
 pub(super) fn conclude(found: Losses, accepted: &[Loss]) -> Result<(), ServerError> {

@@ -24,7 +24,7 @@ use std::ops::ControlFlow;
 use kvs_engine::{Clock, Kind};
 
 use super::data_dir::DataDirArguments;
-use super::losses::{Loss, Losses};
+use super::losses::{Loss, Losses, unmatched};
 use crate::error::ServerError;
 use collection::Collection;
 use encoder::{Encoder, Version};
@@ -62,13 +62,18 @@ pub(super) fn dump(
     }
 
     let mut writer = KeyWriter::new(&mut encoder, target, filter.now);
+    let mut has_keys = false;
     for shard in shards {
         shard.for_each_key(filter, true, |entry, kind| {
+            has_keys = true;
             writer.write(&*shard.store, &entry, kind).map(ControlFlow::Continue)
         })?;
         shard.store.close()?;
     }
     losses.extend(writer.into_losses());
+    if !has_keys && !prefix.is_empty() {
+        losses.extend([unmatched(prefix)]);
+    }
     encoder.finish()?;
     Ok(losses)
 }

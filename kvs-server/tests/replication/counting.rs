@@ -119,7 +119,7 @@ fn the_dump_of_a_members_backup_has_only_the_keys_of_clients() {
         run(&client, &["--addr", &members.addrs[number].to_string(), "backup", &backup]);
         run(&server, &["restore", "--from", &backup, "--data-dir", &restored]);
         for directory in [restored, backup] {
-            let dump = run(&server, &["dump", "--data-dir", &directory]);
+            let dump = kvs_testing::unmarked(&run(&server, &["dump", "--data-dir", &directory]));
             let mut lines: Vec<&str> = dump.lines().collect();
             lines.sort_unstable();
             assert_eq!(lines, [r#"{"key":"key0","value":"v"}"#, r#"{"key":"key1","value":"v"}"#], "{directory}");

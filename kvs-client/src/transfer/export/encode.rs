@@ -1,7 +1,7 @@
 //! `Encoder`: converts pages of entries to the formats that `import` reads.
 //!
 //! Invariants: `import` restores each key and value exactly. In a compressed file, each page is a complete gzip member,
-//! so an export can resume after any page.
+//! so an export can resume after any page. The last line of JSON is complete only after [`Encoder::finish`].
 
 use std::borrow::Cow;
 use std::io::Write as _;
@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use kvs_objects::marks::Marked;
 use kvs_protocol::Entry;
 
 use super::pages::Page;
@@ -35,6 +36,8 @@ pub(super) struct Encoder {
     escapes_formulas: bool,
     /// Whether CSV has the column `db`.
     pub(super) has_databases: bool,
+    /// The number of JSON lines so far; `None` if the lines get no marks.
+    pub(super) lines: Option<u64>,
     /// The number of entries whose expiry time was not written.
     pub(super) expiring: u64,
     /// The number of entries that a spreadsheet would run as a formula.
@@ -44,12 +47,14 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
+    /// Writes lines without marks.
     pub(super) const JSON_LINES: Self = Self {
         format: FileFormat::Jsonl,
         separator: b',',
         is_gzip: false,
         escapes_formulas: false,
         has_databases: false,
+        lines: None,
         expiring: 0,
         formulas: 0,
         left_out: None,
@@ -64,8 +69,10 @@ impl Encoder {
             let advice = "end the name with .jsonl, .csv or .tsv, and add .gz to compress the file";
             return Err(Error::Usage(format!("export cannot write .{} files; {advice}", name.extension)));
         }
+        let format = flags.format.or(name.format()).unwrap_or(FileFormat::Jsonl);
         Ok(Self {
-            format: flags.format.or(name.format()).unwrap_or(FileFormat::Jsonl),
+            format,
+            lines: (format == FileFormat::Jsonl).then_some(0),
             separator: if name.extension == "tsv" { b'\t' } else { b',' },
             is_gzip: name.is_gzip,
             escapes_formulas: flags.escape_formulas,
@@ -106,6 +113,23 @@ impl Encoder {
                 return text;
             }
         }
+        let Some(lines) = &mut self.lines else { return self.packed(text) };
+        let mut page = Vec::with_capacity(text.len());
+        let mut marked = Marked::after(*lines, &mut page);
+        marked.write_all(&text).expect("writing to memory can't fail");
+        *lines = marked.lines();
+        self.packed(page)
+    }
+
+    /// Returns what follows the last page, once; `None` if the format needs nothing there.
+    pub(super) fn finish(&mut self) -> Option<Vec<u8>> {
+        let mut end = Vec::new();
+        Marked::after(self.lines.take()?, &mut end).finish().expect("writing to memory can't fail");
+        Some(self.packed(end))
+    }
+
+    /// Compresses a page, if the file is compressed.
+    fn packed(&self, text: Vec<u8>) -> Vec<u8> {
         if !self.is_gzip {
             return text;
         }
@@ -116,7 +140,7 @@ impl Encoder {
     /// Escapes the control characters in a page for a terminal. Escaped JSON lines still decode to the same entries.
     pub(super) fn harmless(&self, page: &str) -> String {
         match self.format {
-            FileFormat::Jsonl => page.lines().map(|line| escape::json(line) + "\n").collect(),
+            FileFormat::Jsonl => Vec::from_iter(page.split('\n').map(escape::json)).join("\n"),
             FileFormat::Csv => escape::lines(page),
         }
     }

@@ -70,7 +70,6 @@ pub(super) async fn run(
         info,
     };
     mirror.check_losses().await?;
-    mirror.check_choice().await?;
 
     let result = follower::run(&mut mirror, flags.quiet_time, limit, output).await;
     let target = &mut mirror.copier.target;
@@ -215,20 +214,6 @@ impl Mirror for IntoRedis<'_> {
 }
 
 impl IntoRedis<'_> {
-    /// Refuses a prefix that no key has, which is probably mistyped.
-    async fn check_choice(&mut self) -> Result<(), Error> {
-        if self.flags.prefix.is_empty() {
-            return Ok(());
-        }
-        for route in self.copier.target.routes.clone() {
-            if !self.copier.sample(route).await?.is_empty() {
-                return Ok(());
-            }
-        }
-        let prefix = excerpt(self.copier.target.prefix);
-        Err(Error::Condition(format!("nothing was copied: no key has the prefix '{prefix}'; check --prefix and --db")))
-    }
-
     /// Adds the databases that have got their first keys. Fails if the address of Redis leaves one of them no place.
     async fn update_routes(&mut self) -> Result<(), Error> {
         if self.chosen.is_some() {

@@ -61,6 +61,8 @@ pub(super) struct Pages {
     store: StoreEndpoint,
     /// `None` if the elements of collections are not read.
     reader: Option<Reader>,
+    /// Whether the last page was read.
+    is_complete: bool,
     /// The number of keys; `None` with a prefix, because counting those keys would take as long as exporting them.
     pub(super) total: Option<u64>,
 }
@@ -88,6 +90,7 @@ impl Pages {
             strings: SeenStrings::default(),
             store: StoreEndpoint::new(session),
             reader: form.map(Reader::new),
+            is_complete: false,
         })
     }
 
@@ -98,7 +101,7 @@ impl Pages {
 
     /// Reads the next page, and returns it with its database; `None` after the last one.
     pub(super) async fn next(&mut self, session: &mut Router) -> Result<Option<(u8, Page)>, Error> {
-        loop {
+        while !self.is_complete {
             let database = self.databases[self.current];
             if let Some(reader) = self.reader.as_mut().filter(|reader| !reader.is_idle()) {
                 return Ok(Some((database, Page::Collections(reader.next(&mut self.store).await?))));
@@ -122,10 +125,11 @@ impl Pages {
                     return Ok(Some((database, Page::Strings(page))));
                 }
                 None if !self.is_in_collections => self.begin_collections(),
-                None if self.current + 1 == self.databases.len() => return Ok(None),
+                None if self.current + 1 == self.databases.len() => self.is_complete = true,
                 None => self.begin(self.current + 1),
             }
         }
+        Ok(None)
     }
 
     /// The start of the next page; `None` between two scans, and while collections of the last page are left.

@@ -18,6 +18,8 @@ use crate::transfer::write_mark::WriteMark;
 /// What a checkpoint records about the data in the file.
 pub(super) struct Written {
     pub(super) keys: u64,
+    /// The number of JSON lines.
+    pub(super) lines: u64,
     /// The start of the next page.
     pub(super) cursor: Cursor,
     /// The writes of the store before the first page.
@@ -62,7 +64,13 @@ impl PartialFile {
         print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
         self.truncate(state.bytes)?;
         let cursor = Cursor { database: state.database, is_in_collections: state.collections, page };
-        Ok(Some(Written { keys: state.lines, cursor, mark: state.mark, expiring: state.expiring }))
+        Ok(Some(Written {
+            keys: state.lines,
+            lines: state.json_lines,
+            cursor,
+            mark: state.mark,
+            expiring: state.expiring,
+        }))
     }
 
     /// Empties the file and deletes its checkpoint.
@@ -84,12 +92,13 @@ impl PartialFile {
     pub(super) fn append(&mut self, page: &[u8], written: Option<Written>) -> Result<(), Error> {
         self.file.write_all(page).map_err(|error| self.failed(&error))?;
         let checkpoint = self.checkpoint.as_mut().filter(|checkpoint| checkpoint.is_due());
-        let (Some(checkpoint), Some(Written { keys, cursor, mark, expiring })) = (checkpoint, written) else {
+        let (Some(checkpoint), Some(Written { keys, lines, cursor, mark, expiring })) = (checkpoint, written) else {
             return Ok(());
         };
         let bytes = self.file.sync_data().and_then(|()| self.file.stream_position());
         checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
         (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.page));
+        checkpoint.state.json_lines = lines;
         checkpoint.state.database = cursor.database;
         checkpoint.state.collections = cursor.is_in_collections;
         checkpoint.state.mark = mark;

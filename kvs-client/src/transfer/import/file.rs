@@ -12,11 +12,12 @@ use super::csv::Rows;
 use super::json::{Objects, Record};
 use super::losses::Remarks;
 use super::queue::{Entry, Origin, Queue};
-use crate::arguments::FileFormat;
+use crate::arguments::{FileFormat, Loss};
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::input::{Lines, Position};
 use crate::transfer::collection::line::Line;
+use crate::transfer::losses::Finding;
 
 /// The entries of a file or of standard input.
 pub(super) struct FileSource {
@@ -51,6 +52,11 @@ impl FileSource {
     pub(super) async fn skip_to(&mut self, end: Position) -> Result<bool, Error> {
         // The parser learns the layout of the file from the text up to the first entry.
         self.next().await?;
+        // The marks of an export count the imported lines too. If one is invalid now, the checksum differs.
+        while matches!(self.parser, Some(Parser::Json(_)))
+            && self.lines.position().bytes < end.bytes
+            && matches!(self.next().await, Ok(Some(_)))
+        {}
         self.lines.skip_to(end).await
     }
 
@@ -94,11 +100,23 @@ impl FileSource {
                 }
             }
         }
+        let missing = self.missing_lines();
         let mut remarks = if let Some(Parser::Csv(rows)) = self.parser { rows.remarks() } else { Remarks::default() };
+        remarks.losses.extend(missing);
         remarks
             .notices
             .extend((expired > 0).then(|| format!("{expired} entries were skipped, because they have expired")));
         Ok(remarks)
+    }
+
+    /// The loss, if the input is empty or an incomplete export. Call it at the end of the input.
+    fn missing_lines(&mut self) -> Option<Finding> {
+        if self.lines.position().bytes == 0 {
+            return Some((Loss::Empty, "the input is empty; check the program that wrote it".to_owned()));
+        }
+        let Some(Parser::Json(objects)) = &self.parser else { return None };
+        let fault = objects.tally.fault()?;
+        Some((Loss::Lines, format!("{fault}; unless you have selected these lines, copy or export the file again")))
     }
 
     /// Returns the next entry and its line number; `None` at the end of the input.

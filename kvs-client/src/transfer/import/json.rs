@@ -8,15 +8,17 @@
 //! collection.
 //!
 //! Invariants: one object at a time is in memory. An array that is not closed is an error, because the file may be
-//! truncated. After each object, the state is the same as after the first one, so an import can resume there.
+//! truncated. Each object is counted, so that the marks of an export show missing lines.
 //! An error has the number of the line, and no key or value, because the file may hold secrets.
 
 mod fields;
 
+use kvs_objects::marks::{Marks, Tally};
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
 use kvs_protocol::secrets::without_input;
 use memchr::memchr3;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::queue::Entry;
@@ -44,6 +46,7 @@ pub(super) struct Objects {
     /// Whether the objects are in arrays; `None` before the first object or array.
     has_arrays: Option<bool>,
     is_within_array: bool,
+    pub(super) tally: Tally,
 }
 
 impl Objects {
@@ -57,9 +60,15 @@ impl Objects {
             match (byte, *self.has_arrays.get_or_insert(byte == b'['), self.is_within_array) {
                 (b'{', false, _) | (b'{', true, true) => {
                     let object = read_object(lines).await?;
-                    return parse_record(&object)
-                        .map(|record| Some((number, record)))
-                        .map_err(|cause| lines.error(&cause));
+                    return match parse_marked(&object) {
+                        Ok((record, marks)) => {
+                            self.tally.add(marks);
+                            Ok(Some((number, record)))
+                        }
+                        // The tally reports this cut like one between two lines.
+                        Err(_) if self.tally.is_within_export() && is_cut_off(&object, lines).await? => Ok(None),
+                        Err(cause) => Err(lines.error(&cause)),
+                    };
                 }
                 (b'[', true, false) | (b']', true, true) => self.is_within_array = byte == b'[',
                 _ => return Err(lines.error(&format!("{EXPECTED}, or --format csv"))),
@@ -110,6 +119,22 @@ async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Er
             return Err(lines.error(&format!("longer than the limit of {HIGHEST_MAX_FRAME_BYTES} bytes with escapes")));
         }
     }
+}
+
+/// Whether the input ends in the middle of this object.
+async fn is_cut_off(object: &[u8], lines: &mut Lines) -> Result<bool, Error> {
+    let is_open = serde_json::from_slice::<IgnoredAny>(object).is_err_and(|error| error.is_eof());
+    Ok(is_open && lines.peek().await?.is_none())
+}
+
+/// The decoders refuse the marks as unknown fields. Few lines have marks, so only a refused line is searched for them.
+fn parse_marked(object: &[u8]) -> Result<(Record, Marks), String> {
+    let cause = match parse_record(object) {
+        Ok(record) => return Ok((record, Marks::default())),
+        Err(cause) => cause,
+    };
+    let (marks, entry) = Marks::split_off(object).ok_or(cause)?;
+    Ok((parse_record(&entry)?, marks))
 }
 
 fn parse_record(object: &[u8]) -> Result<Record, String> {

@@ -124,7 +124,7 @@ impl<'a> Copier<'a> {
     }
 
     /// The first page of the store's keys in a database; empty only if there is no such key.
-    pub(super) async fn sample(&mut self, route: Route) -> Result<Vec<Vec<u8>>, Error> {
+    async fn sample(&mut self, route: Route) -> Result<Vec<Vec<u8>>, Error> {
         let mut scan = Scan::new(route.from, self.target.prefix.to_vec(), false);
         while let Some(mut page) = scan.next_page(self.target.session, PAGE_KEYS as u64).await? {
             page.retain(|entry| entry.key != HOLD_INDEX);
