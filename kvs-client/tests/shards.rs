@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, Stdio};
 
+use kvs_protocol::refusal::Refusal;
+use kvs_protocol::shards::{Map, MoveStep, Shard, Slots, Status};
 use serde_json::{Value, json};
 use tempfile::{TempDir, tempdir};
 
@@ -142,6 +144,32 @@ fn a_missing_shard_and_swapped_addresses_are_named() {
     let _second = shards.start(1, &here.path().join("1"));
     for line in ["status", "get a", "count"] {
         until_slowly("the wrong address is named", || fails_with(line, "it is in shard 0, not in shard 1"));
+    }
+}
+
+#[test]
+fn clear_waits_for_a_move_and_is_not_repeated_after_another_one() {
+    // The first move ends after two looks at the shard. `later_moves` end during the removal.
+    for (later_moves, code) in [(0, 0), (1, 6)] {
+        let (mut looks, mut moves) = (0, 0);
+        let (addr, requests) = fake::respond_to_lines(move |line| {
+            let response = if line.contains("\"info\"") {
+                looks += 1;
+                let shard = Shard { slots: Slots::all(), ..Shard::default() };
+                let map = Map { epoch: moves + u64::from(looks > 2), shards: vec![shard], ..Map::default() };
+                let step = (looks <= 2).then_some(MoveStep::Copying);
+                json!({"ok": {"shards": Status { slots: Slots::all(), step, map: Some(map), ..Status::default() }}})
+            } else if line.contains("\"shard\"") {
+                moves = later_moves;
+                json!({"ok": null})
+            } else {
+                json!({"error": {"code": "invalid_request", "message": Refusal::NeedsShard.opening()}})
+            };
+            Some(response.to_string().leak())
+        });
+        let outcome = crate::support::run(&mut client(["clear", "--all", "--yes", "--addr", &addr.to_string()]));
+        let removals = requests.try_iter().filter(|line| line.contains("\"clear\"") && line.contains("\"shard\""));
+        assert_eq!((outcome.code, removals.count()), (Some(code), 1), "{outcome:?}");
     }
 }
 
