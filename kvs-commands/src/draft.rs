@@ -129,7 +129,7 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(hash)
     }
 
-    /// See [`Stamps::watch`](kvs_engine::stamps::Stamps::watch).
+    /// See [`WriteRules::watch`](kvs_engine::WriteRules::watch).
     pub(crate) fn watch(&self, key: &Key) -> Result<u64> {
         let key = self.permitted(key)?;
         Ok(self.keys.stamps.watch(key))

@@ -4,8 +4,8 @@
 //! A *round* runs several requests on one [`Draft`], a working copy of the store. A request is an operation, or a
 //! *program*, which is a function of the draft. There are three ways to hand one in:
 //! * [`KvsEngine::submit`] runs an operation, and begins its fsync at once;
-//! * [`Backend::enqueue`] runs a request, and may leave its fsync to a later [`Backend::kick`];
-//! * [`Backend::queue`] also leaves the run to a later round, which the requests of many connections share.
+//! * [`Backend::begin`] may leave the fsync to a later [`Backend::kick`]. With [`Start::InRound`](crate::Start::InRound), it
+//!   also leaves the requests to a later round, which those of many connections share.
 //!
 //! Invariant: only hints have defaults, which never change a result. So an engine or a wrapper that lacks any other
 //! method does not compile.
@@ -22,7 +22,7 @@ use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
 use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
-use crate::execution::round::Work;
+use crate::execution::run::Run;
 use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
 use crate::interface::database::DatabaseStats;
@@ -34,22 +34,18 @@ use crate::storage::Storage;
 pub trait Backend: KvsEngine {
     // Rounds.
 
-    /// Runs an operation or a program as one atomic step, in order with the other requests of this thread. The engine
-    /// may keep the changes in memory until [`kick`](Self::kick), so that many share one write and one fsync.
-    fn enqueue(&self, work: Work, completion: Completion);
+    /// Runs each request as one atomic step, now or in a later round. Returns whether the caller must call
+    /// [`run_queued`](Self::run_queued), which is never so for [`Start::Now`](crate::Start::Now). The engine may keep the
+    /// changes in memory until [`kick`](Self::kick), so that many share one write and one fsync.
+    fn begin(&self, run: Run) -> bool;
 
     /// Enqueues the leading `sets` that it can store without copying them. The caller enqueues the rest as operations. If the engine
     /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
     /// On a member, each set can still fail; see [`results_of_run`](crate::results_of_run).
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion);
 
-    /// Like [`enqueue`](Self::enqueue), for a request that may wait for others, to share their round. With
-    /// `has_open_reply`, its reply may be large, so it also waits while other replies hold too much memory. Returns whether the caller must call
-    /// [`run_queued`](Self::run_queued).
-    fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool;
-
-    /// Lends this thread to the next round of the [queue](Self::queue). Returns whether the round has left requests
-    /// there. Call [`kick`](Self::kick) afterwards.
+    /// Lends this thread to the next round of the requests that wait. Returns whether the round has left
+    /// some. Call [`kick`](Self::kick) afterwards.
     fn run_queued(&self) -> bool;
 
     /// Makes the engine write and fsync the changes that it keeps in memory. Does not wait for the fsync.
@@ -71,7 +67,7 @@ pub trait Backend: KvsEngine {
 
     /// Calls `read` at most once, with a draft that is then discarded. `read` may access only `keys`, and must not call
     /// the engine. Returns whether its result holds: all that it has read is durable, and it has changed nothing.
-    /// Otherwise, [`enqueue`](Self::enqueue) the request.
+    /// Otherwise, [`begin`](Self::begin) the request.
     fn read_confirmed(&self, keys: &[Cow<'_, [u8]>], read: &mut dyn FnMut(&mut Draft<'_>)) -> bool;
 
     /// An upper bound for the size of a key's value in bytes; 0 if the key is missing. Callers use the bound to reserve
@@ -165,15 +161,9 @@ pub trait Backend: KvsEngine {
 
     // Hints.
 
-    /// Whether [`queue`](Self::queue) returns before the request has run.
+    /// Whether [`begin`](Self::begin) may return before its requests have run.
     fn has_queue(&self) -> bool {
         false
-    }
-
-    /// Like [`queue`](Self::queue) for each of several consecutive writes of one lane, whose replies are short. They
-    /// share `completion`; see [`results_of_run`](crate::results_of_run).
-    fn queue_run(&self, works: Vec<Work>, completion: Completion) -> bool {
-        queue_each(self, works, completion)
     }
 
     /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data of
@@ -203,16 +193,6 @@ pub trait Backend: KvsEngine {
     fn visit_entries(&self, scan: &Scan, visit: &mut dyn FnMut(Entry, Kind) -> ControlFlow<()>) -> Result<()> {
         scan.visit_pages(|scan| self.scan_kinds(None, scan), visit)
     }
-}
-
-/// Queues the requests of a run one by one. Returns whether the caller must call [`Backend::run_queued`].
-pub(crate) fn queue_each(store: &(impl Backend + ?Sized), works: Vec<Work>, completion: Completion) -> bool {
-    let completions = completion.divide(works.len());
-    let mut needs_round = false;
-    for (work, completion) in works.into_iter().zip(completions) {
-        needs_round |= store.queue(work, completion, false);
-    }
-    needs_round
 }
 
 /// Brings some records from the disk into memory. It takes no lock.

@@ -12,6 +12,8 @@ pub(crate) mod listings;
 pub mod moving;
 pub(crate) mod program;
 pub(crate) mod round;
+pub(crate) mod run;
 pub mod stamps;
 pub(crate) mod step;
 pub(crate) mod write_counts;
+pub(crate) mod write_rules;

@@ -10,12 +10,13 @@ use crate::collection::Trim;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
-use crate::execution::draft::{Draft, Effects, Held, Listed, version_of};
+use crate::execution::draft::{Change, Content, Draft, Held, Listed, version_of};
 use crate::execution::feed::{Event, Feed};
 use crate::execution::flushes::{CurrentFlushes, Flush, Flushes};
 use crate::execution::listings::{ExistsUntil, Listing};
-use crate::execution::program::{Program, run_within_limits};
-use crate::execution::round::Work;
+use crate::execution::round::{Round, Work};
+use crate::execution::run::Run;
+use crate::execution::write_rules::Permit;
 use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
 use crate::interface::database::{DatabaseStats, SampledKey, TRASH, is_internal, split};
@@ -74,11 +75,11 @@ impl MemoryEngine {
             let now = self.clock.now();
             let expired = state.entries.iter().filter(|(_, held)| held.first_expiry().is_some_and(|at| at <= now));
             let expired: Vec<Vec<u8>> = expired.map(|(key, _)| key.clone()).collect();
-            let read = |draft: &mut Draft<'_>| {
-                expired.into_iter().try_fold(Outcome::Done, |_, key| Trim(vec![key]).run(draft))
-            };
-            let (completion, result) = self.change(&mut state, now, read, Completion::call(drop));
-            completion.complete(result);
+            for key in expired {
+                let trim = Work::Program(Box::new(Trim(vec![key])));
+                let (completion, result) = self.change(&mut state, now, &trim, Completion::call(drop));
+                completion.complete(result);
+            }
         }
         state
     }
@@ -89,66 +90,70 @@ impl MemoryEngine {
     }
 
     /// Runs a request. The completion gets its result after the state is unlocked.
-    fn run_round(&self, act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>, completion: Completion) {
-        let (completion, result) = match self.open_state() {
-            Ok(mut state) => self.change(&mut state, self.clock.now(), act, completion),
+    fn run(&self, work: &Work, completion: Completion) {
+        let checked =
+            if let Work::Operation(operation) = work { self.limits.check_operation(operation) } else { Ok(()) };
+        let (completion, result) = match checked.and_then(|()| self.open_state()) {
+            Ok(mut state) => self.change(&mut state, self.clock.now(), work, completion),
             Err(error) => (completion, Err(error)),
         };
         completion.complete(result);
     }
 
-    /// Calls `act` with a draft, and stores the draft's changes. The caller must deliver the returned response.
+    /// Runs a request, and stores its changes. The caller must deliver the returned response.
     fn change(
         &self,
         state: &mut State,
         now: u64,
-        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
+        work: &Work,
         completion: Completion,
     ) -> (Completion, Result<Outcome>) {
-        let (result, effects) = self.run_on_draft(state, now, act);
-        let events = effects.and_then(|effects| match effects.flush.clone() {
-            Some(flush) => self.carry_out(state, now, &flush, effects),
-            None => Ok(self.store(state, effects)),
-        });
-        match events {
-            Ok(events) => announce(&self.feed, events, completion, result),
-            Err(error) => (completion, Err(error)),
+        let (mut round, result) = self.run_round(state, now, work);
+        let mut events = Vec::new();
+        if let Some(flush) = round.flush.take() {
+            events = self.carry_out(state, now, &flush);
+            // The record would only hide keys that are gone.
+            round.changes.clear();
         }
+        events.extend(self.keep(state, round));
+        announce(&self.feed, events, completion, result)
     }
 
-    fn run_on_draft<T>(&self, state: &State, now: u64, act: impl FnOnce(&mut Draft<'_>) -> T) -> (T, Result<Effects>) {
+    fn run_round(&self, state: &State, now: u64, work: &Work) -> (Round, Result<Outcome>) {
         let read = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
         let mut source = Listed::new(read, |_| Ok(state.entries.keys().cloned().collect()));
-        let mut draft = Draft::new(&mut source, self.limits, now);
-        draft.serve_clients(&self.feed.stamps, None);
-        (act(&mut draft), draft.finish())
+        Round::of_one(Draft::new(&mut source, self.limits, now), &self.feed.write_rules, work, |_| Ok(()))
     }
 
-    fn store(&self, state: &mut State, effects: Effects) -> Vec<Event> {
-        let events = self.feed.events_of(&effects.changes, &effects.expired, &effects.messages);
-        self.feed.listings.note(effects.changes.iter().map(ExistsUntil::after));
-        for (key, held) in effects.changes {
+    /// Stores the changes of a round, and returns its events.
+    fn keep(&self, state: &mut State, Round { changes, history, permit, .. }: Round) -> Vec<Event> {
+        let changes = changes.into_iter().map(|(key, content)| (key, content.map(Content::into_held)));
+        self.write(state, permit, changes.collect());
+        history.into_feed_events(self.feed.wants_strings())
+    }
+
+    fn write(&self, state: &mut State, permit: Permit, changes: Vec<Change>) {
+        self.feed.write_rules.commit(permit, changes.iter().map(ExistsUntil::after));
+        for (key, held) in changes {
             state.has_expiry |= held.as_ref().is_some_and(|held| held.first_expiry().is_some());
             match held {
                 Some(held) => state.entries.insert(key, held),
                 None => state.entries.remove(&key),
             };
         }
-        events
     }
 
-    /// Removes the keys of a flush at once, in place of storing its record.
-    fn carry_out(&self, state: &mut State, now: u64, flush: &Flush, request: Effects) -> Result<Vec<Event>> {
-        let mut keys = state.entries.keys().filter(|key| flush.covers(key));
-        let (removed, effects) =
-            self.run_on_draft(state, now, |draft| keys.try_for_each(|key| draft.remove(key).map(drop)));
-        let effects = Effects { messages: request.messages, ..removed.and(effects)? };
+    /// Removes the keys of a flush at once, and returns the events.
+    fn carry_out(&self, state: &mut State, now: u64, flush: &Flush) -> Vec<Event> {
+        let removal = Work::removal_of(state.entries.keys().filter(|key| flush.covers(key)).cloned());
+        let (round, result) = self.run_round(state, now, &removal);
+        debug_assert!(result.is_ok(), "a removal from memory can't fail");
 
         self.flushes.begin(flush.clone(), 0);
-        let mut events = self.store(state, effects);
+        let mut events = self.keep(state, round);
         self.flushes.end(&flush.record_key());
         events.iter_mut().for_each(|event| event.attribute_to(flush.cause()));
-        Ok(events)
+        events
     }
 
     fn typed_page(&self, scan: &Scan) -> Result<TypedPage> {
@@ -161,10 +166,7 @@ impl MemoryEngine {
 
 impl KvsEngine for MemoryEngine {
     fn submit(&self, operation: Operation, completion: Completion) {
-        match self.limits.check_operation(&operation) {
-            Ok(()) => self.run_round(|draft| draft.apply(operation), completion),
-            Err(error) => completion.complete(Err(error)),
-        }
+        self.run(&Work::Operation(operation), completion);
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
@@ -188,19 +190,12 @@ impl KvsEngine for MemoryEngine {
 }
 
 impl Backend for MemoryEngine {
-    fn enqueue(&self, work: Work, completion: Completion) {
-        match work {
-            Work::Operation(operation) => self.submit(operation, completion),
-            Work::Program(program) => self.run_round(|draft| run_within_limits(&*program, draft), completion),
-        }
+    fn begin(&self, run: Run) -> bool {
+        run.for_each(|work, completion| self.run(&work, completion));
+        false
     }
 
     fn enqueue_sets(&self, _sets: &[PlainSet<'_>], _completion_for: &mut dyn FnMut(usize) -> Completion) {}
-
-    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
-        self.enqueue(work, completion);
-        false
-    }
 
     fn run_queued(&self) -> bool {
         false
@@ -240,7 +235,7 @@ impl Backend for MemoryEngine {
     }
 
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
-        self.feed.listings.list(listing, &self.clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))
+        self.feed.write_rules.list(listing, &self.clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))
     }
 
     fn count(&self, database: Option<u8>) -> Result<u64> {

@@ -46,6 +46,7 @@ use crate::execution::feed::Feed;
 use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
 use crate::execution::round::Work;
+use crate::execution::run::Run;
 use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
 use crate::interface::database::DatabaseStats;
@@ -155,7 +156,9 @@ fn spawn(name: &str, job: impl FnOnce() + Send + 'static) -> Result<JoinHandle<(
 impl KvsEngine for SledEngine {
     fn submit(&self, operation: Operation, completion: Completion) {
         match self.inner.limits.check_operation(&operation) {
-            Ok(()) => self.inner.respond(completion, |database, completion| database.apply(operation, completion)),
+            Ok(()) => self
+                .inner
+                .respond(completion, |database, completion| database.run(&Work::Operation(operation), completion)),
             Err(error) => completion.complete(Err(error)),
         }
     }
@@ -185,21 +188,15 @@ impl KvsEngine for SledEngine {
 }
 
 impl Backend for SledEngine {
-    fn enqueue(&self, work: Work, completion: Completion) {
-        match work {
+    fn begin(&self, run: Run) -> bool {
+        run.for_each(|work, completion| match work {
             Work::Operation(operation) => self.submit(operation, completion),
-            Work::Program(program) => {
-                self.inner.respond(completion, |database, completion| database.run(&*program, completion));
-            }
-        }
+            program => self.inner.respond(completion, |database, completion| database.run(&program, completion)),
+        });
+        false
     }
 
     fn enqueue_sets(&self, _sets: &[PlainSet<'_>], _completion_for: &mut dyn FnMut(usize) -> Completion) {}
-
-    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
-        self.enqueue(work, completion);
-        false
-    }
 
     fn run_queued(&self) -> bool {
         false
@@ -242,7 +239,8 @@ impl Backend for SledEngine {
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
         let (feed, clock) =
             self.inner.while_open(|database| Ok((Arc::clone(&database.feed), database.options.clock.clone())))?;
-        let keys = feed.listings.list(listing, &clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))?;
+        let keys =
+            feed.write_rules.list(listing, &clock, |scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0))?;
         // A page waits until all earlier writes are durable.
         self.inner.scan(&Scan { max_keys: 1, values: false, ..Scan::default() }, false).map(|_| keys)
     }

@@ -287,7 +287,7 @@ impl Node {
     /// Reacts to a change of the leader.
     fn record_leader(&self, metrics: &RaftMetrics<Types>) {
         self.own.ticker.record_activity();
-        self.frontend.store.feed.forget_writes();
+        self.frontend.store.feed.write_rules.forget();
         let term = metrics.current_term;
         match metrics.current_leader.and_then(|node| metrics.membership_config.membership().get_node(&node)) {
             Some(node) => tracing::info!(leader = node.addr, term, "a leader was elected"),

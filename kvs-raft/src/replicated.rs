@@ -16,7 +16,7 @@ use kvs_engine::lanes::Lane;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Backend, Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Listing, Operation, Options,
-    Outcome, Page, PlainSet, Result, Scan, Stats, Work,
+    Outcome, Page, PlainSet, Result, Run, Scan, Stats, Work,
 };
 use kvs_protocol::archive::{self, EntryName};
 use kvs_protocol::events::{Event, EventKind};
@@ -356,7 +356,7 @@ impl KvsEngine for ReplicatedStore {
     }
 }
 
-impl Backend for ReplicatedStore {
+impl ReplicatedStore {
     fn enqueue(&self, work: Work, completion: Completion) {
         let frontend = &self.shared.frontend;
         if let Work::Operation(operation) = &work
@@ -366,6 +366,14 @@ impl Backend for ReplicatedStore {
         }
         let is_confirmed = completion.lane().is_some_and(Lane::is_confirmed);
         frontend.enqueue(work, Origin::Local, completion, is_confirmed);
+    }
+}
+
+impl Backend for ReplicatedStore {
+    /// The Raft thread runs the rounds.
+    fn begin(&self, run: Run) -> bool {
+        run.for_each(|work, completion| self.enqueue(work, completion));
+        false
     }
 
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
@@ -383,12 +391,6 @@ impl Backend for ReplicatedStore {
         for (set, completion) in sets.iter().zip(completion_for(sets.len()).divide(sets.len())) {
             self.enqueue_set(set, completion);
         }
-    }
-
-    /// The Raft thread runs the rounds.
-    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
-        self.enqueue(work, completion);
-        false
     }
 
     fn has_queue(&self) -> bool {

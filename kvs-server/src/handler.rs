@@ -12,6 +12,7 @@ mod all_keys;
 mod backup_stream;
 mod compaction;
 mod cursors;
+mod deployment;
 mod disk_queue;
 mod disk_reads;
 pub(crate) mod flush_waits;
@@ -40,7 +41,7 @@ use kvs_commands::{
     Batch, Channels, Client, Clients, CommandId, ReadCommand, Registration, Request, Rights, Scripts, Value, to_outcome,
 };
 use kvs_engine::database::stored_key;
-use kvs_engine::{Attempt, AttemptCause, Backend, Completion, PlainSet, Program as _, Work};
+use kvs_engine::{Attempt, AttemptCause, Backend, Completion, PlainSet, Program as _, Run, Start, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, LOADS_SECTION, Verb, WireError, slow};
 use serde_json::json;
@@ -60,6 +61,7 @@ use crate::waiting::watcher::{Viewer, Watcher};
 use admission::Admission;
 use all_keys::AllKeys;
 use compaction::Compaction;
+use deployment::Deployment;
 use disk_reads::DiskReads;
 use flush_waits::{FlushWait, Postponed, Sequel, SweepState, WaitSlot};
 use group_log::GroupLog;
@@ -69,7 +71,7 @@ use members::{Members, Question};
 use monitors::Monitors;
 use reporter::ServerReporter;
 use server_info::ServerInfo;
-use writes::{Submission, Writes};
+use writes::Writes;
 
 /// Maximum number of requests whose keys are prefetched together.
 pub(crate) const PREFETCHED_REQUESTS: usize = 32;
@@ -94,6 +96,7 @@ pub(crate) struct Handler {
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
     pub(crate) disk: DiskReads,
+    pub(crate) deployment: Deployment,
     pub(crate) writes: Writes,
 }
 
@@ -102,7 +105,7 @@ enum Next {
     /// The handler has answered it.
     Reply(Reply),
     /// The engine answers it.
-    Submit(Submission),
+    Submit(Run),
     /// The command has asked other members or has joined a burst, and gets its reply from there.
     Deferred,
     /// It waits for a flush.
@@ -148,6 +151,7 @@ impl Handler {
             compaction: Compaction::new(&store, server_info.data_dir.clone(), Arc::clone(&copies)),
         });
         let asked = Arc::clone(&members);
+        let deployment = Deployment::new(is_replicated);
         let server_info = Arc::new(server_info);
         Ok(Self {
             monitors: Monitors::new(Arc::clone(&members), Arc::clone(&server_info)),
@@ -166,7 +170,8 @@ impl Handler {
                 copies,
             ),
             key_types: KeyTypes::default(),
-            writes: Writes::new(Arc::clone(&store), is_replicated),
+            deployment,
+            writes: Writes::new(Arc::clone(&store), deployment),
             disk: DiskReads::new(Arc::clone(&store), Arc::clone(&scripts)),
             store,
             server_info,
@@ -286,12 +291,12 @@ impl Handler {
 
     /// Whether a request may block its thread for long: it scans or clears the store, or waits for other members.
     pub(crate) fn is_slow(&self, request: &Request) -> bool {
-        request.is_slow(self.writes.is_of_group())
+        request.is_slow(self.deployment.forwards_requests)
             || matches!(request, Request::Verb(Verb::Info { section: Some(name) }, _) if question_for(name).is_some())
     }
 
     pub(crate) fn admission<'a>(&'a self, responses: &'a ResponseQueue) -> Admission<'a> {
-        Admission { store: &*self.store, writes: &self.writes, responses }
+        Admission { store: &*self.store, deployment: self.deployment, writes: &self.writes, responses }
     }
 
     /// An upper bound for the size of a key's value, in bytes.
@@ -332,13 +337,15 @@ impl Handler {
             let words = command.to_ascii_uppercase().replace('|', " ");
             audit::act(&responses.peer(session.token_name()), command, None, &format!("sends {words}"));
         }
-        let may_queue = self.writes.may_queue(&request);
+        let start = self.writes.start_of(&request);
         let next = match request {
-            Request::Verb(verb, database) => self.prepare_verb(verb, database, &rights, number, session, responses),
-            request => self.prepare_command(request, may_queue, rights, number, session, responses),
+            Request::Verb(verb, database) => {
+                self.prepare_verb(verb, database, start, &rights, number, session, responses)
+            }
+            request => self.prepare_command(request, start, rights, number, session, responses),
         };
         match next {
-            Next::Submit(submission) => self.writes.submit(may_queue, submission),
+            Next::Submit(run) => self.writes.submit(run),
             Next::Reply(reply) if reply.is_wrong_token() => {
                 self.refusals.wrong_token(&responses.peer(session.token_name()));
                 let responses = Arc::clone(responses);
@@ -364,10 +371,12 @@ impl Handler {
 
     /// Prepares a request of the JSON protocol, or a command that became a verb.
     #[inline]
+    #[expect(clippy::too_many_arguments, reason = "they are the parts of one request, which `handle` has taken apart")]
     fn prepare_verb(
         &self,
         verb: Verb,
         database: u8,
+        start: Start,
         rights: &Rights,
         number: u64,
         session: &Arc<Session>,
@@ -403,13 +412,13 @@ impl Handler {
             Verb::Forfeit => self.forfeit(&responses.peer(session.token_name())),
             Verb::Compact(request) => self.compact(*request, &responses.peer(session.token_name())),
             Verb::Watch(watch) => return self.prepare_watch(*watch, database, number, session, responses),
-            verb => return self.prepare_operation(verb, number, responses),
+            verb => return self.prepare_operation(verb, start, number, responses),
         })
     }
 
     /// Makes a verb about keys an operation.
     #[inline]
-    fn prepare_operation(&self, verb: Verb, number: u64, responses: &Arc<ResponseQueue>) -> Next {
+    fn prepare_operation(&self, verb: Verb, start: Start, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
         let reply_bytes = Cell::new(0);
@@ -420,7 +429,7 @@ impl Handler {
                 return responses.reserve(number, bytes);
             }
             // A Redis command has waited for memory. A single server reads the value at once.
-            responses.expect(number, bytes, !self.writes.is_of_group());
+            responses.expect(number, bytes, !self.deployment.queues_all_requests);
             true
         };
         match &verb {
@@ -431,7 +440,7 @@ impl Handler {
         }
         let operation = operation_of(verb).expect("`prepare_verb` has answered the verbs without keys");
         let completion = responses.completion(number).expecting(operation.payload_bytes() + reply_bytes.get());
-        Next::Submit(Submission { work: Work::Operation(operation), completion, has_open_reply: false })
+        Next::Submit(Run::new(Work::Operation(operation), completion, start))
     }
 
     /// Makes a watch a fence, after which it begins.
@@ -455,7 +464,7 @@ impl Handler {
         }
 
         feed.keep_strings();
-        if !self.writes.is_of_group() {
+        if self.deployment.starts_history {
             feed.start_history();
         }
         let prefix = stored_key(database, &watch.prefix).into_owned();
@@ -472,12 +481,12 @@ impl Handler {
             Err(error) => responses.finish(number, Reply::Engine(Err(error))),
         });
         let work = Work::Program(Box::new(Batch::fence(Arc::clone(&self.scripts))));
-        let Some(group) = group else { return Next::Submit(Submission { work, completion, has_open_reply: false }) };
+        let Some(group) = group else { return Next::Submit(Run::now(work, completion)) };
 
         // The watch may resume on any member, so all of them must keep its values from the fence on.
         let store = Arc::clone(&self.store);
         let submit_fence = move |_| {
-            store.enqueue(work, completion);
+            store.begin(Run::now(work, completion));
             store.kick();
         };
         group.ask_members(json!(Question::Watch(prefix)).to_string(), Box::new(submit_fence));
@@ -488,7 +497,7 @@ impl Handler {
     fn prepare_command(
         &self,
         request: Request,
-        may_queue: bool,
+        start: Start,
         rights: Rights,
         number: u64,
         session: &Session,
@@ -512,11 +521,10 @@ impl Handler {
             flush_wait: WaitSlot::default(),
         };
         let scripts = || Arc::clone(scripts);
-        let has_open_reply = may_queue && request.has_open_reply();
         // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
         let mut expected_bytes = request.command_bytes();
-        if may_queue {
-            let bytes = self.admission(responses).reply_bytes(&request, has_open_reply);
+        if start != Start::Now {
+            let bytes = self.admission(responses).reply_bytes(&request, start == Start::InRoundWithMemory);
             expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
             waiting.waiters.expect_push(&request);
@@ -550,18 +558,17 @@ impl Handler {
         if let Some(attempt) = attempt {
             batch.set_attempt(attempt);
         }
-        if self.writes.is_of_group() {
+        if self.deployment.forwards_requests {
             batch.attach_scripts();
         }
         let completion = match watch {
             Some(watch) => watch_versions::completion(responses, number, watch, &self.waiting.clients.registrations),
             None => responses.completion(number),
         };
-        let (work, completion) = (Work::Program(batch), completion.expecting(expected_bytes));
-        let submission = Submission { work, completion, has_open_reply };
+        let run = Run::new(Work::Program(batch), completion.expecting(expected_bytes), start);
         match seat {
-            Some(seat) => seat.fill(submission.into()).map_or(Next::Deferred, |late| Next::Submit(late.into())),
-            None => Next::Submit(submission),
+            Some(seat) => seat.fill(run).map_or(Next::Deferred, Next::Submit),
+            None => Next::Submit(run),
         }
     }
 
@@ -580,7 +587,7 @@ impl Handler {
     /// Submits a batch that no client has sent.
     pub(crate) fn submit_own(&self, batch: Batch, completion: Completion) {
         let work = Work::Program(Box::new(batch.with_channels(&self.waiting.channels)));
-        self.writes.submit(true, Submission { work, completion, has_open_reply: false });
+        self.writes.submit(Run::new(work, completion, Start::InRound));
     }
 
     /// The try of a blocking command, if its client takes turns with those of other members.

@@ -51,7 +51,7 @@ async fn age_watches(store: Weak<dyn Backend>) {
     loop {
         tokio::time::sleep(WATCH_LIFETIME).await;
         if let Some(feed) = store.upgrade().and_then(|store| store.feed()) {
-            feed.stamps.age();
+            feed.write_rules.age_watches();
         }
     }
 }

@@ -57,7 +57,8 @@ impl Shared {
         commit_groups: Arc<CommitGroups>,
     ) -> Arc<Self> {
         let resp_clients = Arc::clone(&handler.waiting().clients);
-        let connections = if handler.writes.is_of_group() { Connections::of_member() } else { Connections::default() };
+        let connections =
+            if handler.deployment.forwards_requests { Connections::of_member() } else { Connections::default() };
         Arc::new(Self {
             handler: Arc::new(handler),
             pool,

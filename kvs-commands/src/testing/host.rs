@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::{Event, Listener, Subscriptions};
 use kvs_engine::flushes::Flush;
-use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Scan, Work};
+use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Run, Scan, Work};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
 use crate::rights::UNLIMITED;
@@ -75,7 +75,7 @@ impl Store {
 
 pub(crate) fn run_batch(engine: &impl Backend, batch: Batch) -> kvs_engine::Result<Outcome> {
     let (sender, result) = mpsc::channel();
-    engine.enqueue(Work::Program(Box::new(batch)), Completion::call(move |result| drop(sender.send(result))));
+    engine.begin(Run::now(Work::Program(Box::new(batch)), Completion::call(move |result| drop(sender.send(result)))));
     engine.kick();
     result.recv().expect("the engine completes every batch")
 }
@@ -147,7 +147,7 @@ impl Host for TestHost {
     fn log_out(&self) {}
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        let stamp = self.store.engine.feed().expect("the engine has a feed").stamps.watch(key);
+        let stamp = self.store.engine.feed().expect("the engine has a feed").write_rules.watch(key);
         let version = self.store.engine.version(key).map_err(|error| wire_error(&error))?;
         self.watched.borrow_mut().push(WatchedKey { key: key.to_vec(), version, stamp });
         Ok(())

@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::execution::draft::Draft;
 use crate::execution::program::Program;
 use crate::execution::round::Work;
+use crate::execution::run::Run;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
@@ -170,7 +171,7 @@ fn score_text(score: f64) -> String {
 /// Like [`collection_line`], for a key of an engine.
 pub(super) fn read_line(engine: &dyn Backend, key: &[u8], first: u64) -> Result<Option<Line>> {
     let (completion, waiter) = Completion::awaited();
-    engine.enqueue(Work::Program(Box::new(ReadLine { key: key.to_vec(), first })), completion);
+    engine.begin(Run::now(Work::Program(Box::new(ReadLine { key: key.to_vec(), first })), completion));
     engine.kick();
     let Outcome::All(results) = waiter.wait()? else { return Ok(None) };
     let mut results = results.into_iter();

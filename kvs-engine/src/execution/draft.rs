@@ -51,7 +51,7 @@ use crate::error::{Error, Measure, Result};
 use crate::execution::cause::Cause;
 use crate::execution::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
 use crate::execution::flushes::{FLUSHED_AT, Flush, Flushes};
-use crate::execution::stamps::{DraftStamps, Stamps};
+use crate::execution::stamps::DraftStamps;
 use crate::interface::database::{DatabaseStats, SampledKey, belongs_to, is_internal, split};
 use crate::interface::kind::Kind;
 use crate::interface::limits::{Limits, ProgramLimits, check};
@@ -222,13 +222,15 @@ impl<'a> Draft<'a> {
 
     /// Makes the draft use the cache of its store. Call it before the first read.
     pub(crate) fn share(&mut self, cache: &Arc<NodeCache>, writing: Writing) {
+        debug_assert!(
+            self.trees.cache.get().is_none() && self.changes.all().next().is_none(),
+            "the draft has read nothing yet"
+        );
         (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
     }
 
-    /// Makes the draft take part in the watches of its store, and names the flushes whose keys its source hides. Call it
-    /// before the first request.
-    pub(crate) fn serve_clients(&mut self, stamps: &Arc<Stamps>, flushes: Option<Arc<Flushes>>) {
-        self.stamps.share(stamps);
+    /// Names the flushes whose keys the source hides. Call it before the first request.
+    pub(crate) fn set_flushes(&mut self, flushes: Option<Arc<Flushes>>) {
         self.flushes = flushes;
     }
 
@@ -612,6 +614,7 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn undo_request(&mut self) {
         self.changes.roll_back_request();
+        debug_assert!(self.changes.of_request().is_empty(), "no change of the request remains");
         self.stamps.roll_back(0);
         self.request = Request::default();
     }
@@ -631,8 +634,6 @@ impl<'a> Draft<'a> {
         let expired = self.request.expired_keys().cloned().collect();
         let Request { is_changed, needs_space, idle, flush, .. } = std::mem::take(&mut self.request);
         self.idle.extend(idle);
-        self.stamps.keep_request();
-        std::mem::take(&mut self.stamps).commit();
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
         let changes = changes.into_iter().map(|(key, content)| (key, content.map(Content::into_held))).collect();

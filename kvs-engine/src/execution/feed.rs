@@ -26,9 +26,7 @@ pub use watches::{RunningWatch, WatchedKeys, Watches};
 
 use self::history::History;
 use crate::execution::draft::{Change, Held};
-use crate::execution::listings::Listings;
-use crate::execution::stamps::Stamps;
-use crate::execution::write_counts::WriteCounts;
+use crate::execution::write_rules::WriteRules;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
@@ -71,11 +69,8 @@ pub trait Listener: Send + Sync + 'static {
 /// The events of a store.
 #[derive(Default)]
 pub struct Feed {
-    /// The writes of the keys that transactions watch.
-    pub stamps: Arc<Stamps>,
-    pub(crate) listings: Listings,
-    /// The writes of each database.
-    pub writes: WriteCounts,
+    /// What each write must do besides changing its keys.
+    pub write_rules: WriteRules,
     /// The prefixes under which the events of paged strings have their values.
     pub watches: Arc<Watches>,
     wants_strings: AtomicBool,
@@ -193,12 +188,6 @@ impl Feed {
         self.state.locked().history = None;
     }
 
-    /// Ends the watches of transactions and the counts of writes, because another server may have written.
-    pub fn forget_writes(&self) {
-        self.stamps.clear();
-        self.writes.begin_epoch();
-    }
-
     /// Sets the listener. Only the first call has an effect.
     pub fn listen(&self, listener: Arc<dyn Listener>) {
         self.listener.get_or_init(|| listener);
@@ -267,6 +256,7 @@ impl Feed {
     fn release(&self, place: u64, events: Vec<Event>) {
         let mut state = self.state.locked();
         let offset = usize::try_from(place - state.released).expect("the place is in the queue");
+        debug_assert!(state.reserved[offset].is_none(), "each place is released once");
         state.reserved[offset] = Some(events);
         while let Some(events) = state.reserved.front_mut().and_then(Option::take) {
             let index = state.released;

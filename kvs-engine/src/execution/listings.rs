@@ -47,7 +47,7 @@ impl ExistsUntil {
 
 /// The running listings of one store.
 #[derive(Default)]
-pub(crate) struct Listings {
+pub(super) struct Listings {
     /// Saves the lock while no listing is running.
     is_running: AtomicBool,
     /// Taken under the locks of the engine, and before those of the notes.
@@ -76,7 +76,7 @@ struct Noting<'a> {
 impl Listings {
     /// Notes the writes of one batch, by their stored keys.
     #[inline]
-    pub(crate) fn note<'k>(&self, writes: impl Iterator<Item = (&'k [u8], ExistsUntil)> + Clone) {
+    pub(super) fn note<'k>(&self, writes: impl Iterator<Item = (&'k [u8], ExistsUntil)> + Clone) {
         if self.is_running.load(Ordering::SeqCst) {
             self.note_for_all(writes);
         }
@@ -96,7 +96,7 @@ impl Listings {
     }
 
     /// Notes a flush that hides its keys.
-    pub(crate) fn note_flush(&self, flush: &Flush) {
+    pub(super) fn note_flush(&self, flush: &Flush) {
         for notes in &*self.running.locked() {
             if flush.databases().any(|database| database == notes.database) {
                 notes.writes.locked().push(Note::Flush(flush.prefix.clone()));
@@ -106,7 +106,7 @@ impl Listings {
 
     /// Implements [`Backend::list_at_once`](crate::Backend::list_at_once), but does not wait until the noted writes
     /// are durable. `read_page` scans the listing's database.
-    pub(crate) fn list(
+    pub(super) fn list(
         &self,
         listing: Listing<'_>,
         clock: &Clock,

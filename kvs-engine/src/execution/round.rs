@@ -24,12 +24,13 @@ pub use paged_strings::Watchers;
 use crate::error::{Error, Result};
 use crate::execution::cause::Cause;
 use crate::execution::draft::{CacheUpdate, Changed, Content, ContentChange, Draft, Sealed, SealedHead};
+use crate::execution::feed::WatchedKeys;
 use crate::execution::flushes::Flush;
 use crate::execution::program::{Program, run_within_limits};
-use crate::execution::stamps::DraftStamps;
 use crate::execution::write_counts::WrittenDatabases;
+use crate::execution::write_rules::{Permit, WriteRules};
 use crate::interface::kind::Kind;
-use crate::interface::operation::{Operation, Outcome};
+use crate::interface::operation::{Mutation, Operation, Outcome};
 use crate::interface::reserve_share::ReserveShare;
 
 /// A round takes no further request when its changes, events and results have this many bytes.
@@ -63,6 +64,11 @@ impl Work {
             Self::Operation(operation) => Some(operation.keys().into_iter().map(Cow::Borrowed).collect()),
             Self::Program(program) => program.keys(),
         }
+    }
+
+    /// Removes these stored keys, for an engine that carries out a flush at once.
+    pub(crate) fn removal_of(keys: impl Iterator<Item = Vec<u8>>) -> Self {
+        Self::Operation(Operation::Batch(keys.map(|key| Mutation::Remove { key }).collect()))
     }
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
@@ -137,12 +143,10 @@ pub struct Round {
     pub silent_keys: Vec<Vec<u8>>,
     /// The keys among the changes that have only lost expired fields, or whose consumers have only asked for entries.
     pub upkeep_keys: Vec<Vec<u8>>,
-    /// The databases with other changes than expiry and upkeep.
-    pub written: WrittenDatabases,
     /// What the cache must learn if the round is kept.
     pub cache_update: CacheUpdate,
-    /// The writes of watched keys, to be committed if the round is kept.
-    pub stamps: DraftStamps,
+    /// To be committed if the round is kept, also if it has no change.
+    pub permit: Permit,
     /// The flush that the round begins. It then has no other request.
     pub flush: Option<Flush>,
     /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
@@ -155,12 +159,14 @@ impl Round {
     /// Runs the first of `works`, at least one. `admit` may refuse each request after it has run. `is_late` is asked
     /// before each further request, and gets the previous one.
     pub fn run<'w>(
-        draft: Draft<'_>,
+        mut draft: Draft<'_>,
+        rules: &WriteRules,
         watchers: Watchers<'_>,
         works: impl IntoIterator<Item = &'w Work>,
         mut admit: impl FnMut(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Self {
+        draft.stamps = rules.draft_stamps();
         let mut works = works.into_iter().peekable();
         let mut running = Running::new(draft, watchers, works.size_hint().0);
         while let Some(work) = works.next() {
@@ -169,7 +175,24 @@ impl Round {
                 break;
             }
         }
+        debug_assert!(!running.ran.is_empty(), "a round takes at least one request");
         running.finish()
+    }
+
+    /// Runs one request on an engine that has neither paged strings nor a reserve. Its panic reaches the caller.
+    pub(crate) fn of_one(
+        draft: Draft<'_>,
+        rules: &WriteRules,
+        work: &Work,
+        admit: impl FnMut(&Admission<'_>) -> Result<()>,
+    ) -> (Self, Result<Outcome>) {
+        let watchers = Watchers { are_of_group: false, keys: &WatchedKeys::default };
+        let mut round = Self::run(draft, rules, watchers, [work], admit, |_| false);
+        if let Some(payload) = round.panic.take() {
+            std::panic::resume_unwind(payload);
+        }
+        let Ran { result, .. } = round.ran.pop().expect("the round has taken its request");
+        (round, result)
     }
 }
 
@@ -277,8 +300,9 @@ impl<'d, 'w> Running<'d, 'w> {
         let Self { mut draft, ran, mut history, written, flush, panic, .. } = self;
         let has_missed = draft.has_missed();
         let upkeep_keys = draft.upkeep_keys();
-        let stamps = std::mem::take(&mut draft.stamps);
+        let permit = Permit::of_round(std::mem::take(&mut draft.stamps), written);
         let Sealed { changes, heads, update: cache_update } = draft.seal();
+        debug_assert!(changes.is_sorted_by(|(one, _), (next, _)| one < next), "the changed keys ascend strictly");
 
         let mut silent_keys = Vec::new();
         for SealedHead { slot, key, content } in heads {
@@ -286,18 +310,6 @@ impl<'d, 'w> Running<'d, 'w> {
                 silent_keys.push(key);
             }
         }
-        Round {
-            ran,
-            changes,
-            history,
-            silent_keys,
-            upkeep_keys,
-            written,
-            cache_update,
-            stamps,
-            flush,
-            has_missed,
-            panic,
-        }
+        Round { ran, changes, history, silent_keys, upkeep_keys, cache_update, permit, flush, has_missed, panic }
     }
 }

@@ -28,7 +28,7 @@ type KeyHash = u64;
 
 /// The records of one store.
 #[derive(Default)]
-pub struct Stamps {
+pub(super) struct Stamps {
     hasher: RandomState,
     /// Saves the hash and the lock while there is no record.
     has_records: AtomicBool,
@@ -71,7 +71,7 @@ impl Records {
 
 impl Stamps {
     /// Records the later writes of a key, and returns the current stamp. Read the key's version afterwards.
-    pub fn watch(&self, key: &[u8]) -> u64 {
+    pub(super) fn watch(&self, key: &[u8]) -> u64 {
         let hash = self.hasher.hash_one(key);
         let mut records = self.records.locked();
         // An earlier record of the key may have ended, and so missed a write.
@@ -87,7 +87,7 @@ impl Stamps {
     }
 
     /// Ends the records of the keys that were last watched before the previous call.
-    pub fn age(&self) {
+    pub(super) fn age(&self) {
         let mut records = self.records.locked();
         // After an early aging, the old generation has keys that were watched a moment ago.
         if !take(&mut records.has_aged_early) {
@@ -97,7 +97,7 @@ impl Stamps {
     }
 
     /// Ends all records. Call it when the leader changes, because a recorded write may then never be committed.
-    pub fn clear(&self) {
+    pub(super) fn clear(&self) {
         let mut records = self.records.locked();
         *records = Records::default();
         self.has_records.store(false, Ordering::SeqCst);
@@ -105,7 +105,7 @@ impl Stamps {
 
     /// Whether a key has a record. Call it under the key's lock.
     #[inline]
-    pub(crate) fn is_watched(&self, key: &[u8]) -> bool {
+    pub(super) fn is_watched(&self, key: &[u8]) -> bool {
         self.has_records.load(Ordering::SeqCst) && self.has_record(key)
     }
 
@@ -116,7 +116,7 @@ impl Stamps {
     }
 }
 
-/// The writes of watched keys in one draft. Other drafts see them after [`commit`](Self::commit).
+/// The writes of watched keys in one draft. Other drafts see them once the [permit](crate::Permit) of its round is committed.
 #[derive(Default)]
 pub struct DraftStamps {
     /// `None` in a draft that serves no client, such as a rehearsal.
@@ -128,11 +128,11 @@ pub struct DraftStamps {
 }
 
 impl DraftStamps {
-    pub(crate) fn share(&mut self, stamps: &Arc<Stamps>) {
-        self.shared = Some(Arc::clone(stamps));
+    pub(super) fn of(stamps: &Arc<Stamps>) -> Self {
+        Self { shared: Some(Arc::clone(stamps)), ..Self::default() }
     }
 
-    /// See [`Stamps::watch`].
+    /// See [`WriteRules::watch`](crate::WriteRules::watch).
     #[must_use]
     pub fn watch(&self, key: &[u8]) -> u64 {
         self.shared.as_ref().map_or(NO_STAMP, |shared| shared.watch(key))
@@ -152,7 +152,7 @@ impl DraftStamps {
 
     /// Stores the writes of the kept requests in the records.
     #[inline]
-    pub fn commit(self) {
+    pub(super) fn commit(self) {
         let Some(shared) = self.shared.filter(|_| !self.kept.is_empty()) else { return };
         let mut records = shared.records.locked();
         for (hash, stamp) in self.kept {
@@ -198,12 +198,8 @@ impl DraftStamps {
 mod tests {
     use super::*;
 
-    fn draft_of(stamps: &Arc<Stamps>) -> DraftStamps {
-        DraftStamps { shared: Some(Arc::clone(stamps)), ..DraftStamps::default() }
-    }
-
     fn write(stamps: &Arc<Stamps>, key: &[u8]) -> DraftStamps {
-        let mut draft = draft_of(stamps);
+        let mut draft = DraftStamps::of(stamps);
         draft.record_write(key);
         draft.keep_request();
         draft
@@ -215,12 +211,15 @@ mod tests {
         let before = stamps.watch(b"key");
         let discarded = write(&stamps, b"key");
         assert!(discarded.may_be_written_since(b"key", before));
-        assert!(!draft_of(&stamps).may_be_written_since(b"key", before));
+        assert!(!DraftStamps::of(&stamps).may_be_written_since(b"key", before));
 
         let kept = write(&stamps, b"key");
         let after = kept.watch(b"key");
         kept.commit();
-        assert_eq!([before, after].map(|stamp| draft_of(&stamps).may_be_written_since(b"key", stamp)), [true, false]);
+        assert_eq!(
+            [before, after].map(|stamp| DraftStamps::of(&stamps).may_be_written_since(b"key", stamp)),
+            [true, false]
+        );
     }
 
     #[test]
@@ -232,8 +231,8 @@ mod tests {
             stamps.clear();
             let current = stamps.watch(b"key");
             late.commit();
-            assert!(!draft_of(&stamps).may_be_written_since(b"key", current));
-            assert!(draft_of(&stamps).may_be_written_since(b"key", former));
+            assert!(!DraftStamps::of(&stamps).may_be_written_since(b"key", current));
+            assert!(DraftStamps::of(&stamps).may_be_written_since(b"key", former));
         }
     }
 
@@ -249,7 +248,7 @@ mod tests {
         stamps.watch(b"again");
         stamps.age();
         assert!(!stamps.is_watched(b"once"));
-        assert!(draft_of(&stamps).may_be_written_since(b"again", first));
+        assert!(DraftStamps::of(&stamps).may_be_written_since(b"again", first));
 
         stamps.age();
         assert!(!stamps.has_records.load(Ordering::SeqCst));
@@ -261,10 +260,13 @@ mod tests {
         let first = stamps.watch(b"key");
         stamps.age();
         stamps.age();
-        assert!(draft_of(&stamps).may_be_written_since(b"key", first));
+        assert!(DraftStamps::of(&stamps).may_be_written_since(b"key", first));
 
         let second = stamps.watch(b"key");
-        assert_eq!([first, second].map(|stamp| draft_of(&stamps).may_be_written_since(b"key", stamp)), [true, false]);
+        assert_eq!(
+            [first, second].map(|stamp| DraftStamps::of(&stamps).may_be_written_since(b"key", stamp)),
+            [true, false]
+        );
     }
 
     #[test]

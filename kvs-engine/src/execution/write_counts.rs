@@ -2,7 +2,7 @@
 //! The removal of expired keys and other upkeep don't count. The counts are only in memory, on the
 //! server that runs the rounds.
 //!
-//! Invariant: a write is counted before its keys are unlocked. It may be counted several times, or although it fails.
+//! Invariant: a write is counted before its keys are unlocked.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,7 +29,7 @@ impl WriteCounts {
     }
 
     /// Call it when the leader changes, because another member may count the next writes.
-    pub(crate) fn begin_epoch(&self) {
+    pub(super) fn begin_epoch(&self) {
         self.epoch.store(random_id(), Ordering::Relaxed);
     }
 
@@ -39,16 +39,9 @@ impl WriteCounts {
         self.counts.each_ref().map(|count| count.load(Ordering::Relaxed))
     }
 
-    /// Counts the write of a stored key.
-    #[inline]
-    pub(crate) fn count_key(&self, key: &[u8]) {
-        if !is_internal(key) {
-            self.counts[usize::from(split(key).0)].fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
     /// Counts one write in each of these databases.
-    pub fn count(&self, WrittenDatabases(mut bits): WrittenDatabases) {
+    #[inline]
+    pub(super) fn count(&self, WrittenDatabases(mut bits): WrittenDatabases) {
         while bits != 0 {
             self.counts[bits.trailing_zeros() as usize].fetch_add(1, Ordering::Relaxed);
             bits &= bits - 1;
@@ -58,17 +51,18 @@ impl WriteCounts {
 
 /// The databases in which a round has written a key, with one bit for each.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WrittenDatabases(u16);
+pub(super) struct WrittenDatabases(u16);
 
 impl WrittenDatabases {
     /// Adds the database of a stored key.
-    pub(crate) fn add(&mut self, key: &[u8]) {
+    #[inline]
+    pub(super) fn add(&mut self, key: &[u8]) {
         if !is_internal(key) {
             self.0 |= 1 << split(key).0;
         }
     }
 
-    pub(crate) fn add_all(&mut self, databases: impl Iterator<Item = u8>) {
+    pub(super) fn add_all(&mut self, databases: impl Iterator<Item = u8>) {
         databases.for_each(|database| self.0 |= 1 << database);
     }
 }

@@ -13,10 +13,12 @@ use crate::system::sync::{Arc, Lock as _, Mutex};
 /// The result of each request, given the result of a run of `count` requests.
 #[must_use]
 pub fn results_of_run(result: Result<Outcome>, count: usize) -> Vec<Result<Outcome>> {
-    match result {
+    let results = match result {
         Ok(Outcome::All(results)) if count > 1 => results,
         result => vec![result; count],
-    }
+    };
+    debug_assert_eq!(results.len(), count, "each request has one result");
+    results
 }
 
 impl Completion {

@@ -20,6 +20,7 @@ use crate::error::Result;
 use crate::execution::cause::Cause;
 use crate::execution::draft::{Change, ContentChange};
 use crate::execution::flushes::FLUSHED_AT;
+use crate::execution::write_rules::Permit;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
@@ -163,7 +164,7 @@ impl<'a> LastWrites<'a> {
         let batch = EncodedBatch::of(&self.writes, Purpose::Shrink);
         let shards = lock_shards(self.reader, &self.writes, &mut self.found)?;
         let response = || PendingResponse::new(Completion::call(drop), Ok(Outcome::Done));
-        writer.write_all(&batch, &self.found, shards, response)
+        writer.write_all(Permit::of_upkeep(), &batch, &self.found, shards, response)
     }
 
     /// A key without a record needs no record of its removal.

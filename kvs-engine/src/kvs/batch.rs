@@ -5,7 +5,7 @@
 //! Each mutation has its own line. A shared line would save about 40 bytes for each key, but a lookup must read, verify
 //! and search a whole line. Older versions wrote such lines, so readers still accept them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
 
 use super::index::{KeyHash, Shard};
@@ -38,6 +38,8 @@ pub(super) struct EncodedBatch<'a> {
 
 impl<'a> EncodedBatch<'a> {
     pub(super) fn of(writes: &'a [Write<'a>], purpose: Purpose) -> Self {
+        let count_keys = || writes.iter().map(|write| write.key).collect::<BTreeSet<_>>().len();
+        debug_assert_eq!(count_keys(), writes.len(), "no key occurs twice");
         let mut json = Vec::with_capacity(writes.iter().map(Write::usual_record_bytes).sum());
         let mut records = Vec::with_capacity(writes.len());
         for write in writes {

@@ -8,7 +8,7 @@ use super::read::Reader;
 use super::record::Write;
 use crate::error::{Error, Result};
 use crate::execution::flushes::{Flush, record_keys};
-use crate::execution::listings::Listings;
+use crate::execution::write_rules::WriteRules;
 
 /// Reads the records of a store that has just been opened.
 ///
@@ -27,11 +27,11 @@ pub(super) fn load(reader: &Reader) -> Result<()> {
 
 /// Follows the write of a record. Call it under the locks of all shards of its batch.
 #[cold]
-pub(super) fn follow(reader: &Reader, listings: &Listings, write: &Write<'_>, sequence: u64) {
+pub(super) fn follow(reader: &Reader, rules: &WriteRules, write: &Write<'_>, sequence: u64) {
     match write.value.and_then(|value| Flush::of_record(write.key, value)) {
         Some(flush) => {
             reader.flushes.begin(flush.clone(), sequence);
-            listings.note_flush(&flush);
+            rules.begin_flush(&flush);
         }
         None => reader.flushes.end(write.key),
     }

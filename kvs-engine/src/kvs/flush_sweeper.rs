@@ -13,6 +13,7 @@ use crate::error::Result;
 use crate::execution::flush_step::{FlushStep, Removal};
 use crate::execution::flushes::Flush;
 use crate::execution::round::Work;
+use crate::execution::run::Run;
 use crate::interface::completion::Completion;
 use crate::interface::limits::CLEAR_BATCH_KEYS;
 use crate::interface::scan::{Cursor, Scan};
@@ -61,7 +62,7 @@ fn sweep_page(reader: &Reader, writer: &dyn Backend, flush: &Flush, after: Optio
 
 fn run(writer: &dyn Backend, removal: Removal) -> Result<()> {
     let (completion, result) = Completion::awaited();
-    writer.enqueue(Work::Program(Box::new(FlushStep(removal))), completion);
+    writer.begin(Run::now(Work::Program(Box::new(FlushStep(removal))), completion));
     writer.kick();
     result.wait().map(drop)
 }

@@ -2,8 +2,8 @@
 //! record and points the index at that record. The response waits until the record is durable; the caller requests the
 //! commit.
 //!
-//! This direct path is only for strings that nobody watches. If a key has a head or has had a `WATCH`, or if the feed
-//! wants strings, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and
+//! This direct path is only for strings that nobody watches. If a key has a head, if the feed wants strings, or if
+//! the [rules](crate::WriteRules) give no permit, the write is [left to a draft](Path::Draft), which computes the trash, the stamps and
 //! the events.
 //!
 //! Invariants:
@@ -31,6 +31,7 @@ use crate::execution::feed::Feed;
 use crate::execution::flushes::is_record;
 use crate::execution::listings::ExistsUntil;
 use crate::execution::moving::SHARD_KEY;
+use crate::execution::write_rules::Permit;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Mutation, Outcome};
@@ -124,47 +125,44 @@ impl Writer {
 
         record::encode_into(write, payload);
         let locked = self.lock_shard(key, found)?;
-        if self.needs_draft(key, &locked.0) {
-            return Ok(Path::Draft);
-        }
-        self.feed.writes.count_key(key);
-        self.write_one(locked, write, payload, Purpose::Grow, response).map(|()| Path::Direct)
+        let Some(permit) = self.permit_direct([(key, &locked.0)].into_iter()) else { return Ok(Path::Draft) };
+        self.write_one(permit, locked, write, payload, Purpose::Grow, response).map(|()| Path::Direct)
     }
 
-    /// Whether the write of a key must run on a draft. Call it under the shard's lock. A scan that begins after the
-    /// feed was switched on then either sees the write, or the feed reports the write.
+    /// Permits the writes of these keys; `None` if they must run on a draft. Call it under the locks of their shards. A
+    /// scan that begins after the feed was switched on then either sees the writes, or the feed reports them.
     #[inline]
-    fn needs_draft(&self, key: &[u8], found: &Found) -> bool {
-        let feed = &*self.feed;
-        found.is_head() || feed.wants_strings() || feed.stamps.is_watched(key)
+    fn permit_direct<'k>(&self, keys: impl Iterator<Item = (&'k [u8], &'k Found)> + Clone) -> Option<Permit> {
+        if self.feed.wants_strings() || keys.clone().any(|(_, found)| found.is_head()) {
+            return None;
+        }
+        self.feed.write_rules.direct(keys.map(|(key, _)| key))
     }
 
     /// Raises the format version if older programs would misread a write. Call it before locking a shard.
     #[inline]
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
-        let version = match space_of(write.key) {
-            _ if write.value.is_none() => return Ok(()),
-            PAGE_SPACE if is_record(write.key) => return self.reader.log.mark_flush(),
-            _ if write.value.is_some_and(|value| paged_length(write.kind, value).is_some()) => PAGED_STRINGS_VERSION,
-            _ if write.field_times().is_some() => FIELD_TIMES_VERSION,
-            _ if write.kind != Kind::String && write.value.is_some_and(has_journal) => JOURNAL_VERSION,
-            _ if write.kind == Kind::Stream && write.value.is_some_and(has_groups) => GROUPS_VERSION,
-            space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
-            1.. => DATABASES_VERSION,
-            0 if write.expires_at.is_some() => EXPIRY_VERSION,
-            0 if write.key == SHARD_KEY => SHARDS_VERSION,
-            0 => return Ok(()),
-        };
-        self.reader.log.raise_version(version)
+        match version_for(write) {
+            Needs::Nothing => Ok(()),
+            Needs::Version(version) => self.reader.log.raise_version(version),
+            Needs::FlushMark => self.reader.log.mark_flush(),
+        }
+    }
+
+    fn has_version_for(&self, write: Write<'_>) -> bool {
+        let segments = &self.reader.log.segments;
+        match version_for(write) {
+            Needs::Nothing => true,
+            Needs::Version(version) => segments.version() >= version,
+            Needs::FlushMark => segments.has_flush_mark(),
+        }
     }
 
     pub(super) fn remove(&self, key: &[u8], completion: &mut Option<Completion>) -> Result<Path> {
         let hash = self.reader.index.hash(key);
         let key_lock = self.key_locks.lock(hash);
         let (found, shard) = self.lock_shard(key, self.reader.find(hash, key, false)?)?;
-        if self.needs_draft(key, &found) {
-            return Ok(Path::Draft);
-        }
+        let Some(permit) = self.permit_direct([(key, &found)].into_iter()) else { return Ok(Path::Draft) };
         if found.place.is_none() {
             drop((shard, key_lock));
             respond_when_visible(
@@ -176,29 +174,31 @@ impl Writer {
             return Ok(Path::Direct);
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
-        self.feed.writes.count_key(key);
         let write = Write::plain(key, None);
         let response = || PendingResponse::new(completion.take().expect(PENDING), result);
-        self.write_one((found, shard), write, &record::encode(write), Purpose::Shrink, response).map(|()| Path::Direct)
+        self.write_one(permit, (found, shard), write, &record::encode(write), Purpose::Shrink, response)
+            .map(|()| Path::Direct)
     }
 
     /// Appends `payload`, which is the record of `write`, updates the index and releases the shard's lock.
     #[inline]
     pub(super) fn write_one<R: Into<Option<PendingResponse>>>(
         &self,
+        permit: Permit,
         (found, mut shard): Locked<'_>,
         write: Write<'_>,
         payload: &[u8],
         purpose: Purpose,
         response: impl FnOnce() -> R,
     ) -> Result<()> {
+        debug_assert!(self.has_version_for(write), "the manifest's version covers the record");
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let placed = self.reader.log.commit.append(payload, purpose, |_| {
             self.usage.add_keys(found.hash.space(), keys_added_by(&write, &found));
             response()
         })?;
         self.update_index(&mut shard, &found, &write, &placed);
-        self.feed.listings.note([&write].into_iter().map(existence_after));
+        self.feed.write_rules.commit(permit, [&write].into_iter().map(existence_after));
         drop(shard);
         self.count_appended(placed.bytes);
         Ok(())
@@ -221,24 +221,22 @@ impl Writer {
             found.push(self.reader.find(hash, write.key, false)?);
         }
         let shards = lock_shards(&self.reader, &writes, &mut found)?;
-        if writes.iter().zip(&found).any(|(write, found)| self.needs_draft(write.key, found)) {
-            return Ok(Path::Draft);
-        }
-        for write in &writes {
-            self.feed.writes.count_key(write.key);
-        }
+        let keys = writes.iter().map(|write| write.key);
+        let Some(permit) = self.permit_direct(keys.zip(&found)) else { return Ok(Path::Draft) };
         let response = || PendingResponse::new(completion.take().expect(PENDING), Ok(Outcome::Done));
-        self.write_all(&batch, &found, shards, response).map(|()| Path::Direct)
+        self.write_all(permit, &batch, &found, shards, response).map(|()| Path::Direct)
     }
 
     /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key.
     pub(super) fn write_all(
         &self,
+        permit: Permit,
         batch: &EncodedBatch<'_>,
         found: &[Found],
         mut shards: Shards<'_>,
         response: impl FnOnce() -> PendingResponse,
     ) -> Result<()> {
+        debug_assert_eq!(found.len(), batch.writes.len(), "each write has one lookup");
         // Each count changes once, so that a reader never sees a part of the batch.
         let mut added_keys = [0; SPACES];
         for (write, found) in batch.writes.iter().zip(found) {
@@ -252,7 +250,8 @@ impl Writer {
             }
             response()
         })?;
-        self.feed.listings.note(batch.writes.iter().map(existence_after));
+        debug_assert_eq!(placed.len(), batch.writes.len(), "each write has one place");
+        self.feed.write_rules.commit(permit, batch.writes.iter().map(existence_after));
 
         for ((write, found), placed) in batch.writes.iter().zip(found).zip(&placed) {
             self.update_index(shards.of(found.hash), found, write, placed);
@@ -290,6 +289,7 @@ impl Writer {
     fn update_index(&self, shard: &mut Shard, found: &Found, write: &Write<'_>, placed: &Placed) {
         #[cfg(test)]
         assert!(!self.fault.swap(false, Ordering::Relaxed), "a panic injected by a test");
+        debug_assert!(placed.sequence > found.sequence, "a record is newer than the one that it replaces");
         let Found { hash, place: old, .. } = *found;
         let new = write.value.map(|_| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
         if let Some(at) = write.first_expiry() {
@@ -329,9 +329,33 @@ impl Writer {
             shard.removed_at = placed.sequence;
         }
         if hash.space() == PAGE_SPACE && is_record(write.key) {
-            flush_records::follow(&self.reader, &self.feed.listings, write, placed.sequence);
+            flush_records::follow(&self.reader, &self.feed.write_rules, write, placed.sequence);
         }
     }
+}
+
+/// What the manifest must say before a record is written.
+enum Needs {
+    Nothing,
+    Version(u32),
+    FlushMark,
+}
+
+#[inline]
+fn version_for(write: Write<'_>) -> Needs {
+    Needs::Version(match space_of(write.key) {
+        _ if write.value.is_none() => return Needs::Nothing,
+        PAGE_SPACE if is_record(write.key) => return Needs::FlushMark,
+        _ if write.value.is_some_and(|value| paged_length(write.kind, value).is_some()) => PAGED_STRINGS_VERSION,
+        _ if write.field_times().is_some() => FIELD_TIMES_VERSION,
+        _ if write.kind != Kind::String && write.value.is_some_and(has_journal) => JOURNAL_VERSION,
+        _ if write.kind == Kind::Stream && write.value.is_some_and(has_groups) => GROUPS_VERSION,
+        space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
+        1.. => DATABASES_VERSION,
+        0 if write.expires_at.is_some() => EXPIRY_VERSION,
+        0 if write.key == SHARD_KEY => SHARDS_VERSION,
+        0 => return Needs::Nothing,
+    })
 }
 
 fn existence_after<'a>(write: &Write<'a>) -> (&'a [u8], ExistsUntil) {

@@ -10,7 +10,8 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use super::update::MAX_ROUND_TIME;
-use super::waiting::{Run, Waiting};
+use super::waiting::Waiting;
+use crate::execution::run::{Run, Start};
 use crate::interface::lanes::{Barrier, Choice, Lane, Lanes, Place};
 use crate::system::sync::{Lock as _, Mutex};
 
@@ -20,23 +21,18 @@ const MAX_ROUND_REQUESTS: usize = 256;
 #[derive(Default)]
 pub(super) struct RoundQueue {
     /// Last in the lock order.
-    writes: Mutex<Lanes<(Run, Origin)>>,
+    writes: Mutex<Lanes<(Run, Option<Barrier>)>>,
     /// Held while a round runs, and taken before the locks of keys.
     running: Mutex<()>,
 }
 
-struct Origin {
-    _barrier: Option<Barrier>,
-    has_open_reply: bool,
-}
-
 impl RoundQueue {
-    /// See [`Backend::queue`](crate::Backend::queue).
-    pub(super) fn join(&self, run: Run, has_open_reply: bool) {
+    /// Lets a run wait for the next round.
+    pub(super) fn join(&self, run: Run) {
         let lane = run.completion.lane();
         let lane_id = lane.map(Lane::id).unwrap_or_default();
-        let origin = Origin { _barrier: lane.map(|lane| lane.barrier_of(run.works.len())), has_open_reply };
-        self.writes.locked().push(lane_id, (run, origin));
+        let barrier = lane.map(|lane| lane.barrier_of(run.works.len()));
+        self.writes.locked().push(lane_id, (run, barrier));
     }
 
     /// Waits for a running round, and offers the next writes to `round`, which removes those that it runs. Returns
@@ -71,13 +67,13 @@ impl RoundQueue {
 }
 
 /// Takes the first runs that need not wait for memory, and where each has come from.
-fn take_for_round(writes: &mut Lanes<(Run, Origin)>) -> (Waiting, Vec<(Place, Origin)>) {
+fn take_for_round(writes: &mut Lanes<(Run, Option<Barrier>)>) -> (Waiting, Vec<(Place, Option<Barrier>)>) {
     let mut requests = 0;
-    let taken = writes.take(MAX_ROUND_REQUESTS, |(run, origin)| {
+    let taken = writes.take(MAX_ROUND_REQUESTS, |(run, _)| {
         if requests >= MAX_ROUND_REQUESTS {
             return Choice::Stop;
         }
-        if origin.has_open_reply && !run.completion.has_memory() {
+        if run.start == Start::InRoundWithMemory && !run.completion.has_memory() {
             return Choice::Hold;
         }
         requests += run.works.len();
@@ -146,7 +142,8 @@ mod tests {
             let connection = Arc::new(Connection { lane: Lane::default(), delay, order, lacks_memory });
             for &(number, has_open_reply) in writes {
                 let completion = Completion::new(Arc::clone(&connection) as _, number);
-                self.queue.join(Run::of_one(write(), completion), has_open_reply);
+                let start = if has_open_reply { Start::InRoundWithMemory } else { Start::InRound };
+                self.queue.join(Run::new(write(), completion, start));
             }
         }
 
@@ -173,7 +170,7 @@ mod tests {
         let slow =
             Arc::new(Connection { lane: Lane::default(), delay: Duration::ZERO, order, lacks_memory: Arc::default() });
         let completion = Completion::new(Arc::clone(&slow) as _, 1);
-        fixture.queue.join(Run { works: [write(), write(), write()].into_iter().collect(), completion }, false);
+        fixture.queue.join(Run::of_writes(vec![write(), write(), write()], completion));
         fixture.join(Duration::ZERO, &[(10, false)]);
 
         assert!(fixture.queue.run_next(|waiting| {

@@ -18,6 +18,7 @@ use crate::execution::draft::Held;
 use crate::execution::moving::{id_in_key, mark_key};
 use crate::execution::program::Program;
 use crate::execution::round::Work;
+use crate::execution::run::Run;
 use crate::interface::completion::Completion;
 use crate::interface::kind::Kind;
 use crate::interface::operation::Outcome;
@@ -170,8 +171,10 @@ impl Remains<'_> {
     fn run<P: Program + 'static>(&self, programs: impl IntoIterator<Item = P>) -> Result<Vec<Outcome>> {
         let (sender, results) = mpsc::channel();
         for (program, sender) in programs.into_iter().zip(std::iter::repeat(sender)) {
-            self.writer
-                .enqueue(Work::Program(Box::new(program)), Completion::call(move |result| drop(sender.send(result))));
+            self.writer.begin(Run::now(
+                Work::Program(Box::new(program)),
+                Completion::call(move |result| drop(sender.send(result))),
+            ));
         }
         self.writer.kick();
         let outcomes = results.into_iter().collect::<Result<_>>()?;

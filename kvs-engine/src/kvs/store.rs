@@ -20,10 +20,9 @@ use super::index::{PAGE_SPACE, TRASH_SPACE, spaces_of};
 use super::paged::{find_joined, join_events};
 use super::response::wait_until_visible;
 use super::verify::{Report, collections, online};
-use super::waiting::Run;
 use super::walk::walk;
 use super::{direct_read, flush_records, open, prefetch, sample, scan, sets, show};
-use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet, queue_each};
+use crate::backend::{Backend, DiskRead, KeyIterator, PlainSet};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::execution::draft::{Content, Draft, Effects, Held, KeyPage, Writing};
@@ -32,7 +31,7 @@ use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
 use crate::execution::moving::{SHARD_KEY, id_in_key, mark_key};
 use crate::execution::round::Work;
-use crate::execution::stamps::Stamps;
+use crate::execution::run::{Run, Start};
 use crate::execution::step::{Applied, Step, Steps};
 use crate::interface::completion::Completion;
 use crate::interface::database::DatabaseStats;
@@ -348,8 +347,8 @@ impl KvStore {
 
     /// Like [`share_cache`](Self::share_cache), for the draft of a round. It also takes part in these watches, and in the
     /// flushes of this store.
-    pub fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing, stamps: &StdArc<Stamps>) {
-        self.core().updater.serve_clients(draft, writing, stamps);
+    pub fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing) {
+        self.core().updater.serve_clients(draft, writing);
     }
 
     /// Lists the keys of a database for a [`Draft`]; see [`Source::visit_keys`](crate::Source::visit_keys).
@@ -559,7 +558,7 @@ impl KvsEngine for KvStore {
 
     fn submit(&self, operation: Operation, completion: Completion) {
         let mutates = !matches!(operation, Operation::Get { .. });
-        self.enqueue(Work::Operation(operation), completion);
+        self.run_now(Work::Operation(operation), completion);
         if mutates {
             self.kick();
         }
@@ -582,8 +581,8 @@ impl KvsEngine for KvStore {
     }
 }
 
-impl Backend for KvStore {
-    fn enqueue(&self, work: Work, completion: Completion) {
+impl KvStore {
+    fn run_now(&self, work: Work, completion: Completion) {
         let core = self.core();
         if let Err(error) = core.check_work(&work) {
             return completion.complete(Err(error));
@@ -592,6 +591,27 @@ impl Backend for KvStore {
             Work::Operation(operation) => core.begin(operation, completion),
             Work::Program(_) => core.updater.run(work, completion),
         }
+    }
+}
+
+impl Backend for KvStore {
+    fn begin(&self, run: Run) -> bool {
+        let core = self.core();
+        let start = run.start;
+        if start == Start::Now {
+            run.for_each(|work, completion| self.run_now(work, completion));
+            return false;
+        }
+
+        if run.works.iter().all(|work| core.check_work(work).is_ok()) {
+            core.queue.join(run);
+        } else {
+            run.for_each(|work, completion| match core.check_work(&work) {
+                Ok(()) => core.queue.join(Run::new(work, completion, start)),
+                Err(error) => completion.complete(Err(error)),
+            });
+        }
+        true
     }
 
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
@@ -602,23 +622,7 @@ impl Backend for KvStore {
         }
     }
 
-    fn queue(&self, work: Work, completion: Completion, has_open_reply: bool) -> bool {
-        match self.core().check_work(&work) {
-            Ok(()) => self.core().queue.join(Run::of_one(work, completion), has_open_reply),
-            Err(error) => completion.complete(Err(error)),
-        }
-        true
-    }
-
     fn has_queue(&self) -> bool {
-        true
-    }
-
-    fn queue_run(&self, works: Vec<Work>, completion: Completion) -> bool {
-        if works.iter().any(|work| self.core().check_work(work).is_err()) {
-            return queue_each(self, works, completion);
-        }
-        self.core().queue.join(Run { works: works.into(), completion }, false);
         true
     }
 
@@ -671,7 +675,7 @@ impl Backend for KvStore {
     fn list_at_once(&self, listing: Listing<'_>) -> Result<Option<Vec<Vec<u8>>>> {
         let core = self.core();
         let read_page = |scan: &Scan| Ok(self.scan_kinds(Some(listing.database), scan)?.0);
-        let keys = core.writer.feed.listings.list(listing, &core.reader.clock, read_page)?;
+        let keys = core.writer.feed.write_rules.list(listing, &core.reader.clock, read_page)?;
         wait_until_visible(&core.reader.log, core.reader.log.commit.appended_sequence()).map(|()| keys)
     }
 

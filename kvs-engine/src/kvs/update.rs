@@ -19,15 +19,16 @@ use super::mutate::{PENDING, Writer};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
-use super::waiting::{Run, Waiting};
+use super::waiting::Waiting;
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
 use crate::execution::draft::{Change, Content, Counting, Draft, KnownSource, Listed, Paged, Writing};
 use crate::execution::expired_fields::reports_expiry;
 use crate::execution::feed::Event;
 use crate::execution::round::{Admission, Round, Watchers, Work};
-use crate::execution::stamps::Stamps;
+use crate::execution::run::Run;
 use crate::execution::step::{Applied, Step, Steps};
+use crate::execution::write_rules::Permit;
 use crate::interface::completion::Completion;
 use crate::interface::database::belongs_to;
 use crate::interface::limits::Limits;
@@ -54,7 +55,7 @@ pub(super) struct Updater {
 impl Updater {
     /// Runs one request at once. Its panic reaches the caller.
     pub(super) fn run(&self, work: Work, completion: Completion) {
-        self.run_and_append(&mut Waiting::new([Run::of_one(work, completion)].into()), 1, true);
+        self.run_and_append(&mut Waiting::new([Run::now(work, completion)].into()), 1, true);
     }
 
     /// Runs the first requests as one round, and removes them.
@@ -90,7 +91,7 @@ impl Updater {
         let (is_changed, expired) = (effects().any(|it| it.is_changed), effects().flat_map(|it| &it.expired).count());
         let response = || PendingResponse::new(Completion::call(drop), Ok(Outcome::Done));
         let writes = Vec::from_iter(changes.into_iter().map(Write::from));
-        self.write(&writes, is_changed, true, expired as u64, &mut lookups, response)?;
+        self.write(Permit::of_upkeep(), &writes, is_changed, true, expired as u64, &mut lookups, response)?;
         Ok(applied)
     }
 
@@ -104,9 +105,9 @@ impl Updater {
     }
 
     /// See [`KvStore::serve_clients`](crate::KvStore::serve_clients).
-    pub(super) fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing, stamps: &StdArc<Stamps>) {
+    pub(super) fn serve_clients(&self, draft: &mut Draft<'_>, writing: Writing) {
         self.share_cache(draft, writing);
-        draft.serve_clients(stamps, self.writer.reader.flushes.if_running());
+        draft.set_flushes(self.writer.reader.flushes.if_running());
     }
 
     /// See [`KvStore::count_after`](crate::KvStore::count_after).
@@ -140,10 +141,10 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, written, cache_update, stamps, panic, .. } =
+        let Round { ran, changes, history, cache_update, permit, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
-                self.serve_clients(&mut draft, Writing::Patches, &feed.stamps);
-                Round::run(draft, watchers, works, admit, is_late)
+                self.serve_clients(&mut draft, Writing::Patches);
+                Round::run(draft, &feed.write_rules, watchers, works, admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
             drop(locks);
@@ -170,14 +171,9 @@ impl Updater {
         let texts: SmallVec<_, 2> = changes.iter().map(|(_, content)| content.as_ref().map(Content::text)).collect();
         let writes: SmallVec<_, 2> =
             changes.iter().zip(&texts).map(|(change, text)| Write::of_content(change, text.as_deref())).collect();
-        match self.write(&writes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
-            Ok(true) => {
-                feed.writes.count(written);
-                cache_update.commit();
-                stamps.commit();
-            }
+        match self.write(permit, &writes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
+            Ok(true) => cache_update.commit(),
             Ok(false) => {
-                stamps.commit();
                 let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);
                 respond_when_visible(&reader.log, sequence, result, completion);
@@ -247,8 +243,10 @@ impl Updater {
 
     /// Appends the changes as one batch, and returns whether there was anything to append. Only then it has called
     /// `response`. Unless `is_changed` is set, the changes only remove expired keys and fields.
+    #[expect(clippy::too_many_arguments, reason = "the callers have these parts of a round in different forms")]
     fn write(
         &self,
+        permit: Permit,
         writes: &[Write<'_>],
         is_changed: bool,
         uses_ballast: bool,
@@ -256,10 +254,19 @@ impl Updater {
         lookups: &mut Lookups<'_>,
         response: impl FnOnce() -> PendingResponse,
     ) -> Result<bool> {
+        let rules = &self.writer.feed.write_rules;
         if writes.is_empty() || self.is_read_only {
+            rules.commit_unstored(permit);
             return Ok(false);
         }
-        match self.append(writes, uses_ballast, lookups, response) {
+        // Without a change, the requests succeed even if the removals fail.
+        let permit = if is_changed {
+            permit
+        } else {
+            rules.commit_unstored(permit);
+            Permit::of_upkeep()
+        };
+        match self.append(permit, writes, uses_ballast, lookups, response) {
             // The log has no room for the removals. The request still succeeds, and treats the keys as missing.
             Err(Error::NoSpace | Error::TooManyFiles | Error::MissingFiles) if !is_changed => return Ok(false),
             appended => appended?,
@@ -272,6 +279,7 @@ impl Updater {
 
     fn append(
         &self,
+        permit: Permit,
         writes: &[Write<'_>],
         uses_ballast: bool,
         lookups: &mut Lookups<'_>,
@@ -284,7 +292,7 @@ impl Updater {
         if let [write] = *writes {
             let payload = record::encode(write);
             let locked = self.writer.lock_shard(write.key, lookups.take(write.key)?)?;
-            return self.writer.write_one(locked, write, &payload, purpose, response);
+            return self.writer.write_one(permit, locked, write, &payload, purpose, response);
         }
 
         let batch = EncodedBatch::of(writes, purpose);
@@ -293,6 +301,6 @@ impl Updater {
             found.push(lookups.take(write.key)?);
         }
         let shards = lock_shards(reader, writes, &mut found)?;
-        self.writer.write_all(&batch, &found, shards, response)
+        self.writer.write_all(permit, &batch, &found, shards, response)
     }
 }

@@ -69,7 +69,8 @@ impl Usage {
     pub(super) fn add_keys(&self, space: usize, added: i64) {
         if added != 0 {
             // The addition wraps around for a negative number.
-            self.keys[space].fetch_add(added.cast_unsigned(), Ordering::Relaxed);
+            let before = self.keys[space].fetch_add(added.cast_unsigned(), Ordering::Relaxed);
+            debug_assert!(before.checked_add_signed(added).is_some(), "no count falls below zero");
         }
     }
 

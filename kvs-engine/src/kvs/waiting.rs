@@ -5,25 +5,12 @@
 
 use std::collections::VecDeque;
 
-use smallvec::SmallVec;
-
 use crate::error::{Error, Result};
 use crate::execution::round::{Ran, Work};
+use crate::execution::run::Run;
 use crate::interface::completion::Completion;
 use crate::interface::operation::Outcome;
 use crate::log::commit::run_callback;
-
-/// Consecutive requests of one lane.
-pub(super) struct Run {
-    pub(super) works: SmallVec<Work, 1>,
-    pub(super) completion: Completion,
-}
-
-impl Run {
-    pub(super) fn of_one(work: Work, completion: Completion) -> Self {
-        Self { works: SmallVec::from([work]), completion }
-    }
-}
 
 pub(super) struct Waiting {
     pub(super) runs: VecDeque<Run>,
@@ -59,6 +46,7 @@ impl Waiting {
 
     /// Removes the requests that have run. Returns one completion and its result that stand for all of them.
     pub(super) fn answer(&mut self, mut ran: Vec<Ran>) -> (Completion, Result<Outcome>) {
+        debug_assert!(ran.len() <= self.works().count(), "there are no more results than waiting requests");
         if ran.len() == 1 {
             return (self.pop_one(), ran.remove(0).result);
         }
@@ -93,7 +81,7 @@ impl Waiting {
 
     /// Removes up to `max` requests of the first run. Returns their number and their completion.
     fn pop(&mut self, max: usize) -> (usize, Completion) {
-        let Run { mut works, completion } = self.runs.pop_front().expect("a request waits");
+        let Run { mut works, completion, start } = self.runs.pop_front().expect("a request waits");
         self.is_first_cut = works.len() > max;
         if !self.is_first_cut {
             return (works.len(), completion);
@@ -101,7 +89,7 @@ impl Waiting {
 
         drop(works.drain(..max));
         let [of_removed, completion] = completion.cut([max, works.len()]);
-        self.runs.push_front(Run { works, completion });
+        self.runs.push_front(Run { works, completion, start });
         (max, of_removed)
     }
 }

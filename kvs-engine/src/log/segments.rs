@@ -186,6 +186,11 @@ impl SegmentManager {
         Ok(())
     }
 
+    /// The format version of the manifest, apart from its mark for flushes.
+    pub(crate) fn version(&self) -> u32 {
+        self.version.load(Ordering::Acquire)
+    }
+
     /// Whether the log may contain the records of flushes.
     pub(crate) fn has_flush_mark(&self) -> bool {
         self.has_flush_mark.load(Ordering::SeqCst)

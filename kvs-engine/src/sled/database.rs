@@ -29,11 +29,12 @@ use crate::collection::Trim;
 use crate::error::{Error, Result};
 use crate::execution::announce::announce;
 use crate::execution::cause::Cause;
-use crate::execution::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed, version_of};
+use crate::execution::draft::{Change, Content, Draft, Held, KnownSource, Listed, collect_listed, version_of};
 use crate::execution::feed::Feed;
 use crate::execution::flushes::CurrentFlushes;
 use crate::execution::listings::ExistsUntil;
-use crate::execution::program::{Program, run_within_limits};
+use crate::execution::round::{Admission, History, Round, Work};
+use crate::execution::write_rules::Permit;
 use crate::interface::completion::Completion;
 use crate::interface::database::{PAGES, TRASH, is_internal, split, stored_key};
 use crate::interface::kind::Kind;
@@ -196,24 +197,17 @@ impl Database {
         self.guarded(|| self.db.scan_prefix(TRASH).keys().take(max).map(|key| Ok(key?.to_vec())).collect())
     }
 
-    /// Applies an operation to sled and returns its result. If the result must wait for a commit, queues it with
-    /// `completion` and returns `None`.
-    pub(super) fn apply(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
+    /// Runs a request and returns its result. If the result must wait for a commit, queues it with `completion` and
+    /// returns `None`.
+    pub(super) fn run(&self, work: &Work, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
         self.queue.check()?;
-        if let Operation::Get { key } = &operation
+        if let Work::Operation(Operation::Get { key }) = work
             && let Some((value, is_pending)) = self.read_plain(key)?
         {
             return self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion);
         }
-        let mut shards = self.pending.lock_some(&operation.keys());
-        self.run_round(&mut shards, Cause::Request, |draft| draft.apply(operation), completion)
-    }
-
-    /// Like [`apply`](Self::apply), for a program.
-    pub(super) fn run(&self, program: &dyn Program, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
-        self.queue.check()?;
-        let mut shards = program.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
-        self.run_round(&mut shards, Cause::Request, |draft| run_within_limits(program, draft), completion)
+        let mut shards = work.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
+        self.run_round(&mut shards, Cause::Request, work, completion)
     }
 
     /// Reads a key's value, and whether the key has a change that is not durable. Returns `None` if the key may have a
@@ -233,13 +227,13 @@ impl Database {
         Ok(self.is_plain().then_some((value, is_pending)))
     }
 
-    /// Calls `act` with a draft of the keys in `shards`, and writes the draft's changes atomically. Their events get `cause`. The return value is
-    /// the same as for [`apply`](Self::apply).
+    /// Runs a request on the keys in `shards`, and writes its changes atomically. Their events get `cause`. The return
+    /// value is the same as for [`run`](Self::run).
     fn run_round(
         &self,
         shards: &mut Locked<'_>,
         cause: Cause,
-        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
+        work: &Work,
         completion: &mut Option<Completion>,
     ) -> Result<Option<Outcome>> {
         let mut is_pending = false;
@@ -253,45 +247,46 @@ impl Database {
         let mut has_listed = false;
         let list = |database| self.list_keys(database).inspect(|_| has_listed = true);
         let mut source = Listed::new(KnownSource { read, may_have_collections: self.has_types() }, list);
-        let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
-        draft.serve_clients(&self.feed.stamps, None);
-        let result = act(&mut draft);
-        // The removals of a flush that has begun must go on.
-        if draft.request.is_changed && !self.flushes.is_running() && self.lacks_files.load(Ordering::Relaxed) {
-            return Err(Error::MissingFiles);
-        }
-        let upkeep_keys = draft.upkeep_keys();
-        let Effects { changes: writes, is_changed, expired, messages, flush, .. } = draft.finish()?;
+        let draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
+        let rules = &self.feed.write_rules;
+        let (Round { changes, history, permit, flush, .. }, result) =
+            Round::of_one(draft, rules, work, |request| self.admit(request));
         drop(source);
+
+        let (expired_keys, has_events) = (history.expired_keys, !history.is_empty());
+        let events = |history: History| {
+            let mut events = history.into_feed_events(self.feed.wants_strings());
+            events.iter_mut().for_each(|event| event.attribute_to(cause));
+            events
+        };
         if let Some(flush) = flush {
             self.carry_out(&flush, shards)?;
-            let events = self.feed.events_of(&[], &[], &messages);
+            rules.commit_unstored(permit);
             let completion = completion.take().expect("the result is queued once");
-            let (completion, result) = announce(&self.feed, events, completion, result);
+            let (completion, result) = announce(&self.feed, events(history), completion, result);
             self.queue.push(self.release_marker_before(completion), result, &Queued::Flush);
             return Ok(None);
         }
-        for (key, _) in writes.iter().filter(|(key, _)| is_changed && upkeep_keys.binary_search(key).is_err()) {
-            self.feed.writes.count_key(key);
-        }
+
         completion.as_ref().expect("the result is queued once").charge(&result);
-        // A listing depends on every earlier removal.
-        is_pending |= has_listed;
-        if writes.is_empty() && messages.is_empty() {
-            return self.finish_read(is_pending, result, completion);
-        }
+        let writes: Vec<Change> = changes.into_iter().map(|(key, new)| (key, new.map(Content::into_held))).collect();
         let mut queued = Queued::Read;
-        if !writes.is_empty() {
-            self.write(&writes)?;
-            self.feed.listings.note(writes.iter().map(ExistsUntil::after));
+        if writes.is_empty() {
+            rules.commit_unstored(permit);
+            if !has_events {
+                // A listing depends on every earlier removal.
+                return self.finish_read(is_pending || has_listed, result, completion);
+            }
+        } else {
+            self.write(permit, &writes)?;
             let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
             queued = Queued::Write(writes.iter().map(bytes_of).sum::<usize>() as u64);
         }
-        if !expired.is_empty() {
-            observe(&*self.options.observer, |observer| observer.expired(expired.len() as u64));
+        if expired_keys > 0 {
+            observe(&*self.options.observer, |observer| observer.expired(expired_keys));
         }
-        let mut events = self.feed.events_of(&writes, &expired, &messages);
-        events.iter_mut().for_each(|event| event.attribute_to(cause));
+
+        let events = events(history);
         let completion = completion.take().expect("the result is queued once");
         let (completion, result) = announce(&self.feed, events, completion, result);
         let generation = self.queue.push(completion, result, &queued);
@@ -301,12 +296,18 @@ impl Database {
         Ok(None)
     }
 
+    /// Refuses a write while files are missing. The removals of a flush that has begun must go on.
+    fn admit(&self, request: &Admission<'_>) -> Result<()> {
+        let is_refused = request.is_write && !self.flushes.is_running() && self.lacks_files.load(Ordering::Relaxed);
+        if is_refused { Err(Error::MissingFiles) } else { Ok(()) }
+    }
+
     /// Removes some expired fields of a hash, and returns whether it had any. Does not wait until that is durable.
     pub(super) fn trim(&self, key: &[u8]) -> Result<bool> {
         let first = self.guarded(|| self.field_expiry.get(key))?.and_then(|time| time_of(&time));
         let has_expired = first.is_some_and(|first| first <= self.options.clock.now());
         if has_expired {
-            self.run(&Trim(vec![key.to_vec()]), &mut Some(Completion::call(drop)))?;
+            self.run(&Work::Program(Box::new(Trim(vec![key.to_vec()]))), &mut Some(Completion::call(drop)))?;
         }
         Ok(has_expired)
     }
@@ -337,8 +338,15 @@ impl Database {
         Ok(Some(Held::of_kind(kind, value.to_vec(), expires_at)))
     }
 
-    /// Writes values, types and expiry times to sled atomically, without a flush. A change of `None` removes its key.
-    fn write(&self, writes: &[Change]) -> Result<()> {
+    /// Stores changes atomically, without a flush. A change of `None` removes its key.
+    fn write(&self, permit: Permit, writes: &[Change]) -> Result<()> {
+        self.write_trees(writes)?;
+        self.feed.write_rules.commit(permit, writes.iter().map(ExistsUntil::after));
+        Ok(())
+    }
+
+    /// Writes the values, the types and the expiry times.
+    fn write_trees(&self, writes: &[Change]) -> Result<()> {
         for (key, held) in writes.iter().filter_map(|(key, change)| Some((key, change.as_ref()?))) {
             if held.kind != Kind::String {
                 self.collections_marker.create(&self.dir)?;

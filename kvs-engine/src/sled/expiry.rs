@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::database::{Database, time_of};
+use crate::execution::round::Work;
 use crate::interface::completion::Completion;
 use crate::interface::operation::Operation;
 
@@ -48,7 +49,7 @@ pub(super) fn run(database: &RwLock<Option<Database>>) {
 fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
     // Reading an expired key removes it, so submitting reads is enough. Errors can be ignored here. A fatal error
     // poisons the store, and after any other error the next scan finds the keys again.
-    let remove = |reads| drop(database.apply(Operation::all(reads), &mut Some(Completion::call(drop))));
+    let remove = |reads| drop(database.run(&Work::Operation(Operation::all(reads)), &mut Some(Completion::call(drop))));
     let (began, now) = (Instant::now(), database.options.clock.now());
     let (mut reads, mut has_expired) = (Vec::new(), false);
     for entry in database.expiry.range(begin.take().unwrap_or_default()..) {

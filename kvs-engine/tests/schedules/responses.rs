@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvs_engine::{Backend as _, Complete, Completion, Error, KvStore, KvsEngine, Operation, Outcome, Result, Work};
+use kvs_engine::{
+    Backend as _, Complete, Completion, Error, KvStore, KvsEngine, Operation, Outcome, Result, Run, Work,
+};
 use shuttle::sync::{Condvar, Mutex};
 
 use crate::disk::Disk;
@@ -31,7 +33,10 @@ impl Responses {
     /// Enqueues a write with a unique value, so that the store can commit it together with other writes.
     pub(crate) fn enqueue(self: &Arc<Self>, store: &KvStore, key: &str, value: u64) {
         let completion = Completion::new(Arc::clone(self) as Arc<dyn Complete>, value);
-        store.enqueue(Work::Operation(Operation::Set { key: key.into(), value: value.to_string().into() }), completion);
+        store.begin(Run::now(
+            Work::Operation(Operation::Set { key: key.into(), value: value.to_string().into() }),
+            completion,
+        ));
     }
 
     /// Blocks until `count` writes have returned.

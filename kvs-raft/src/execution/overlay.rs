@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_engine::{Content, Kind};
+use kvs_engine::{Content, Kind, Permit, WriteRules};
 
 use crate::execution::collect::Changes;
 
@@ -52,7 +52,15 @@ impl Overlay {
     }
 
     /// Adds the effects of a round whose entry has `bytes` bytes. Set `is_applied` when the entry is applied.
-    pub(crate) fn push(&mut self, changes: Changes, bytes: usize, is_applied: Arc<AtomicBool>) {
+    pub(crate) fn push(
+        &mut self,
+        rules: &WriteRules,
+        permit: Permit,
+        changes: Changes,
+        bytes: usize,
+        is_applied: Arc<AtomicBool>,
+    ) {
+        rules.commit_unstored(permit);
         if !changes.all().is_empty() || bytes >= LARGE_ENTRY_BYTES {
             self.keys += changes.all().len();
             self.bytes += bytes;

@@ -94,7 +94,7 @@ impl Proposer {
                 if self.needs_entry(term, &batch, &round) {
                     return self.append(term, batch, round).await;
                 }
-                round.stamps.commit();
+                self.node.frontend.store.feed.write_rules.commit_unstored(round.permit);
                 batch.release_reads();
                 self.node.frontend.confirm_term(term, |confirmed| match confirmed {
                     Ok(()) => batch.complete(round.results.into_iter().flatten()),
@@ -145,7 +145,7 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, stamps, flush, flush_note, proposal, seals, .. }) =
+        let (node, Round { results, changes, cache_update, permit, flush, flush_note, proposal, seals, .. }) =
             (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
@@ -196,10 +196,9 @@ impl Proposer {
             return batch.map_or(Ok(()), Err);
         }
         proposed.release_reads();
-        self.overlay.push(changes, bytes, is_applied);
+        self.overlay.push(&node.frontend.store.feed.write_rules, permit, changes, bytes, is_applied);
         self.sealed_in = seals.then_some(term);
         cache_update.commit();
-        stamps.commit();
         Ok(())
     }
 }

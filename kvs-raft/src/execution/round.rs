@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
-use kvs_engine::stamps::DraftStamps;
 use kvs_engine::{
-    Admission, CacheUpdate, Content, Error, Measure, Operation, Outcome, Ran, Result, Work, Writing, deadline,
+    Admission, CacheUpdate, Content, Error, Measure, Operation, Outcome, Permit, Ran, Result, Work, Writing, deadline,
 };
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::{LEAD_NOTE, UPKEEP};
@@ -41,7 +40,7 @@ pub(crate) struct Round {
     pub(crate) have_effects: Vec<bool>,
     pub(crate) changes: Changes,
     pub(crate) cache_update: CacheUpdate,
-    pub(crate) stamps: DraftStamps,
+    pub(crate) permit: Permit,
     /// Set if the round begins a flush.
     pub(crate) flush: Option<UnappliedFlush>,
     /// The entry that marks that flush, before its own.
@@ -105,7 +104,6 @@ impl Round {
         };
         let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= max_time;
         let round = view.run(batch.requests().take(count), admit, is_late)?;
-        node.frontend.store.feed.writes.count(round.written);
         if round.changes.iter().flat_map(|(_, content)| content).map(Content::bytes).sum::<usize>() > 2 * MAX_BYTES {
             deadline::check_unlimited()?;
         }
@@ -140,13 +138,13 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        let kvs_engine::Round { cache_update, stamps, .. } = round;
+        let kvs_engine::Round { cache_update, permit, .. } = round;
         Ok(Self {
             results,
             have_effects,
             changes,
             cache_update,
-            stamps,
+            permit,
             flush,
             flush_note,
             proposal,

@@ -127,11 +127,11 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
         let source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
         let mut source = Counting { source, count };
         let round = panics::catch(|| {
-            Round::of_sets(&mut source, &feed.stamps, now, works.clone(), admit).unwrap_or_else(|| {
+            Round::of_sets(&mut source, &feed.write_rules, now, works.clone(), admit).unwrap_or_else(|| {
                 let mut draft = Draft::new(&mut source, limits, now);
-                store.serve_clients(&mut draft, writing, &feed.stamps);
+                store.serve_clients(&mut draft, writing);
                 let watchers = Watchers { are_of_group: true, keys: &|| feed.watches.keys() };
-                Round::run(draft, watchers, works, admit, is_late)
+                Round::run(draft, &feed.write_rules, watchers, works, admit, is_late)
             })
         });
         drop(source);

@@ -424,6 +424,10 @@ impl State {
     /// Publishes the events and the position of an entry that the store contains.
     fn report(&mut self, entry: &Entry, written: Written) -> io::Result<Results> {
         let Written { position: position @ Position { term, index, .. }, results, events, is_raw } = written;
+        debug_assert!(
+            self.meta.last_log_id.is_none_or(|last| last.index + 1 == entry.log_id.index),
+            "no entry is skipped"
+        );
         self.pass(entry);
         self.position = Some(position);
         self.group = self.group.take().or_else(|| self.store.group());
@@ -432,7 +436,7 @@ impl State {
         }
         if is_raw && self.load_ownership()? {
             self.store.feed.forget_history();
-            self.store.feed.forget_writes();
+            self.store.feed.write_rules.forget();
         } else {
             self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
         }

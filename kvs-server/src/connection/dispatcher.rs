@@ -105,7 +105,7 @@ impl Dispatcher {
     fn would_pass_subscriber(&self, pipeline: &Pipeline) -> bool {
         let handler = &self.client.shared.handler;
         let arrivals = &handler.waiting().arrivals;
-        if !arrivals.has_any() || handler.writes.is_of_group() {
+        if !arrivals.has_any() || handler.deployment.queues_all_requests {
             return false;
         }
         let last = pipeline.waiting.iter().rfind(|(_, task)| task.request().is_some_and(Request::publishes));

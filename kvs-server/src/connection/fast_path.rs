@@ -69,7 +69,7 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
 /// Whether SETs would pass none of the requests that have begun. A member queues SETs behind those requests, except
 /// for subscriptions, which take another way.
 fn keeps_order(client: &Client, pipeline: &Pipeline) -> bool {
-    match client.shared.handler.writes.is_of_group() {
+    match client.shared.handler.deployment.queues_all_requests {
         true => !pipeline.subscribing.is_last(),
         false => pipeline.responses.waiting_writes() == 0,
     }
@@ -78,8 +78,7 @@ fn keeps_order(client: &Client, pipeline: &Pipeline) -> bool {
 /// Takes the reads at the start of the undecoded input, and then the SETs. Returns whether it has taken any.
 pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     let last_number = buffers.pipeline.last_number();
-    // In a group, a read waits for the confirmation of the leader.
-    if !client.shared.handler.writes.is_of_group()
+    if !client.shared.handler.deployment.confirms_reads
         && !buffers.reader.may_begin_with_set()
         && let Some(format) = buffers.reader.get_format()
     {
@@ -95,7 +94,7 @@ pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) 
 
 /// Serves the consecutive reads at the front of the waiting requests.
 pub(super) fn serve_waiting_reads(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
-    let is_confirmed = client.shared.handler.writes.is_of_group().then_some(true);
+    let is_confirmed = client.shared.handler.deployment.confirms_reads.then_some(true);
     if is_confirmed.is_some() && buffers.pipeline.needs_confirmation() {
         return Rest::WaitsForConfirmation;
     }
@@ -213,8 +212,8 @@ fn begin_batch_of_sets(client: &Client, buffers: &mut Buffers, now: Instant) -> 
     let (batch, format) = {
         let (sets, format) = buffers.reader.leading_sets()?;
         // A member takes no SET with an expiry, so the later ones need not be parsed.
-        let is_of_group = client.shared.handler.writes.is_of_group();
-        let mut sets = sets.take_while(|(set, _)| !is_of_group || set.lifetime_ms.is_none());
+        let has_own_clock = client.shared.handler.deployment.has_own_clock;
+        let mut sets = sets.take_while(|(set, _)| has_own_clock || set.lifetime_ms.is_none());
         let first = sets.next().filter(|_| admit(Shortcut::InputSets, client, buffers, now))?;
         let room = client.limits.pipeline_requests - (buffers.pipeline.len() - buffers.pipeline.subscribing.count());
         (InputBatch::of(std::iter::once(first).chain(sets).take(room)), format)

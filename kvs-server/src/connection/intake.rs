@@ -180,7 +180,7 @@ impl Intake {
             client.set_rights(&self.client.session.rights());
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
-                .with_own_clock(!shared.handler.writes.is_of_group())
+                .with_own_clock(shared.handler.deployment.has_own_clock)
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
             // More input is needed to detect the protocol. The received input counts as an incomplete request.

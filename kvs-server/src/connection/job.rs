@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::{CommandId, Request};
-use kvs_engine::{Complete as _, DiskRead};
+use kvs_engine::{Complete as _, DiskRead, Run};
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
@@ -109,7 +109,7 @@ impl Job {
         let (first, works) = self.handler.take_run(&mut self.waiting, max, &self.session, &self.responses)?;
         let (number, count) = (first.number, works.len());
         self.responses.begin(first, now);
-        self.handler.writes.submit_run(works, self.responses.completion(number));
+        self.handler.writes.submit(Run::of_writes(works, self.responses.completion(number)));
         Some(count)
     }
 

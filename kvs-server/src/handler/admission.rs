@@ -3,6 +3,7 @@
 use kvs_commands::Request;
 use kvs_engine::Backend;
 
+use super::deployment::Deployment;
 use super::write_coalescer;
 use super::writes::Writes;
 use crate::limits::{EVICTION_DEADLINE, FULL_POOL_BATCH_BYTES};
@@ -14,6 +15,7 @@ const MAX_WRITES_OF_CONNECTION: usize = 64;
 
 pub(crate) struct Admission<'a> {
     pub(super) store: &'a dyn Backend,
+    pub(super) deployment: Deployment,
     pub(super) writes: &'a Writes,
     pub(super) responses: &'a ResponseQueue,
 }
@@ -30,7 +32,7 @@ impl Admission<'_> {
         if !self.responses.pool().is_short() || self.responses.resp_client.get().is_none() {
             return true;
         }
-        let is_open = pending.has_open_reply || request.is_slow(self.writes.is_of_group());
+        let is_open = pending.has_open_reply || request.is_slow(self.deployment.forwards_requests);
         let bytes = self.reply_bytes(request, is_open);
         !is_open && bytes <= FULL_POOL_BATCH_BYTES || self.responses.pool().admits_reply(bytes)
     }
@@ -45,7 +47,7 @@ impl Admission<'_> {
     /// queued writes, unless the request can join it.
     #[inline]
     fn keeps_order(&self, pending: &PendingRequest, request: &Request) -> bool {
-        if self.writes.is_of_group() {
+        if self.deployment.queues_all_requests {
             let takes_another_way = pending.awaits_earlier || request.is_slow(true) || request.asks_members();
             return !(takes_another_way && self.responses.has_running());
         }

@@ -71,7 +71,7 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        let stamp = self.store.feed().map_or(NO_STAMP, |feed| feed.stamps.watch(key));
+        let stamp = self.store.feed().map_or(NO_STAMP, |feed| feed.write_rules.watch(key));
         let version = self.store.version(key).map_err(|error| wire_error(&error))?;
         self.responses
             .watched

@@ -34,7 +34,7 @@ impl Reporter for ServerReporter {
         let stats = has_index.then(|| store.stats());
         let mut sections =
             redis_info::sections(&server_info, stats.as_ref(), &scripts, waiting.figures(), Some(self.port));
-        sections.extend(self.feed.upgrade().map(|feed| redis_info::writes(&feed.writes)));
+        sections.extend(self.feed.upgrade().map(|feed| redis_info::writes(feed.write_rules.counts())));
         Some(Report { sections, clients: Arc::clone(&waiting.clients) })
     }
 

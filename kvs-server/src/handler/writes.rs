@@ -9,48 +9,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_commands::{Command, Label, Request};
-use kvs_engine::{Action, Backend, Completion, Operation, PlainSet, Work};
+use kvs_engine::{Backend, Completion, PlainSet, Run, Start};
 use kvs_protocol::Verb;
 use tokio::sync::Notify;
 
+use super::deployment::Deployment;
 use super::write_coalescer;
-use crate::waiting::bursts::Try;
-
-/// A request in the engine's terms.
-pub(super) struct Submission {
-    pub(super) work: Work,
-    pub(super) completion: Completion,
-    /// Whether the size of the reply is unknown until the request has run.
-    pub(super) has_open_reply: bool,
-}
-
-impl From<Try> for Submission {
-    fn from(Try { work, completion, has_open_reply }: Try) -> Self {
-        Self { work, completion, has_open_reply }
-    }
-}
-
-impl From<Submission> for Try {
-    fn from(Submission { work, completion, has_open_reply }: Submission) -> Self {
-        Self { work, completion, has_open_reply }
-    }
-}
 
 pub(crate) struct Writes {
     store: Arc<dyn Backend>,
-    is_of_group: bool,
+    queues_all_requests: bool,
     /// Whether the engine has queued a write that no running round has seen.
     has_queued: AtomicBool,
     pub(crate) leftovers: Notify,
 }
 
 impl Writes {
-    pub(super) fn new(store: Arc<dyn Backend>, is_of_group: bool) -> Self {
-        Self { store, is_of_group, has_queued: AtomicBool::new(false), leftovers: Notify::new() }
-    }
-
-    pub(crate) fn is_of_group(&self) -> bool {
-        self.is_of_group
+    pub(super) fn new(store: Arc<dyn Backend>, Deployment { queues_all_requests, .. }: Deployment) -> Self {
+        Self { store, queues_all_requests, has_queued: AtomicBool::new(false), leftovers: Notify::new() }
     }
 
     pub(crate) fn has_queued(&self) -> bool {
@@ -62,7 +38,7 @@ impl Writes {
     #[inline]
     pub(super) fn may_queue(&self, request: &Request) -> bool {
         match request {
-            _ if self.is_of_group => true,
+            _ if self.queues_all_requests => true,
             Request::Verb(Verb::Update(_), _) => request.is_write() && request.label().0 != Label::Set,
             Request::Verb(Verb::SetIf { .. } | Verb::Take { .. }, _) => true,
             Request::Command(command) => command.needs_draft() && request.is_write(),
@@ -72,36 +48,25 @@ impl Writes {
         }
     }
 
-    /// Passes a request to the store. Its completion gets the result when all that it has read or changed is durable.
+    /// When a request begins.
     #[inline]
-    pub(super) fn submit(&self, may_queue: bool, Submission { work, completion, has_open_reply }: Submission) {
-        let needs_commit = may_queue || !matches!(&work, Work::Operation(operation) if is_read(operation));
-        if needs_commit {
+    pub(super) fn start_of(&self, request: &Request) -> Start {
+        match self.may_queue(request) {
+            false => Start::Now,
+            true if request.has_open_reply() => Start::InRoundWithMemory,
+            true => Start::InRound,
+        }
+    }
+
+    /// Passes requests to the store. Their completion gets the result when all that they have read or changed is durable.
+    #[inline]
+    pub(crate) fn submit(&self, run: Run) {
+        if !run.is_lone_get() {
             write_coalescer::begin_write();
         }
-        match work {
-            work if may_queue => {
-                if self.store.queue(work, completion, has_open_reply) {
-                    self.has_queued.swap(true, Ordering::AcqRel);
-                }
-            }
-            Work::Operation(operation) if !needs_commit => self.store.submit(operation, completion),
-            work => self.store.enqueue(work, completion),
-        }
-    }
-
-    /// Like [`submit`](Self::submit), for a [run](super::runs).
-    pub(crate) fn submit_run(&self, works: Vec<Work>, completion: Completion) {
-        write_coalescer::begin_write();
-        if self.store.queue_run(works, completion) {
+        if self.store.begin(run) {
             self.has_queued.swap(true, Ordering::AcqRel);
         }
-    }
-
-    /// Submits the tries of a [burst](crate::waiting::bursts) in their order, and commits them.
-    pub(crate) fn commit_tries(&self, tries: Vec<Try>) {
-        tries.into_iter().for_each(|next| self.submit(true, next.into()));
-        self.commit();
     }
 
     /// The shortcut for plain sets; see [`Backend::enqueue_sets`](kvs_engine::Backend::enqueue_sets).
@@ -135,8 +100,4 @@ impl Writes {
             self.leftovers.notify_one();
         }
     }
-}
-
-const fn is_read(operation: &Operation) -> bool {
-    operation.is_read() || matches!(operation, Operation::Update { action: Action::ReadExpiry, .. })
 }

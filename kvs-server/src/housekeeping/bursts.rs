@@ -24,7 +24,10 @@ async fn serve(shared: Arc<Shared>, line: CrowdedLine) {
 
     let tries = burst.gather().await;
     let handler = Arc::clone(&shared.handler);
-    tokio::task::spawn_blocking(move || handler.writes.commit_tries(tries));
+    tokio::task::spawn_blocking(move || {
+        tries.into_iter().for_each(|run| handler.writes.submit(run));
+        handler.writes.commit();
+    });
 }
 
 async fn count_elements(shared: &Shared, line: &CrowdedLine) -> Option<u64> {

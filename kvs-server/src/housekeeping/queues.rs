@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use kvs_commands::{Depth, Scripts};
 use kvs_engine::database::{split, stored_key};
-use kvs_engine::{Backend, Completion, Work};
+use kvs_engine::{Backend, Completion, Run, Work};
 use tokio::sync::mpsc;
 
 use crate::metrics::QueueRow;
@@ -133,7 +133,7 @@ async fn measure(store: Arc<dyn Backend>, keys: Vec<Vec<u8>>, scripts: Arc<Scrip
             let (batch, sender) = (Depth::batch(database, name, Arc::clone(&scripts)), sender.clone());
             // A send fails only after the task was aborted.
             let report = Completion::call(move |result| drop(sender.send((key, result))));
-            store.enqueue(Work::Program(Box::new(batch)), report);
+            store.begin(Run::now(Work::Program(Box::new(batch)), report));
         }
         store.kick();
     });

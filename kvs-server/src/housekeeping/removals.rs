@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::{Retire, Sweep};
-use kvs_engine::{Backend, Completion, Error, LogThrottle, Outcome, Program, Work};
+use kvs_engine::{Backend, Completion, Error, LogThrottle, Outcome, Program, Run, Work};
 use tokio::sync::mpsc;
 
 use super::seconds::next_second;
@@ -112,7 +112,10 @@ fn run_part<P: Program + 'static>(
 ) -> std::sync::mpsc::Receiver<Result<Outcome, Error>> {
     let (sender, results) = std::sync::mpsc::channel();
     for (program, sender) in programs.into_iter().zip(std::iter::repeat(sender)) {
-        store.enqueue(Work::Program(Box::new(program)), Completion::call(move |result| drop(sender.send(result))));
+        store.begin(Run::now(
+            Work::Program(Box::new(program)),
+            Completion::call(move |result| drop(sender.send(result))),
+        ));
     }
     store.kick();
     results

@@ -5,30 +5,23 @@
 
 use std::time::Duration;
 
-use kvs_engine::{Completion, Work};
+use kvs_engine::Run;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// A burst ends when no further try arrives for this long. A thread that merely waits for a CPU must not break the order.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The try of one waiter, in the engine's terms.
-pub(crate) struct Try {
-    pub(crate) work: Work,
-    pub(crate) completion: Completion,
-    pub(crate) has_open_reply: bool,
-}
-
 /// The place of a waiter in a burst. Dropping it gives the place up.
 pub(crate) struct Seat {
     place: usize,
-    tries: UnboundedSender<(usize, Try)>,
+    tries: UnboundedSender<(usize, Run)>,
 }
 
-pub(crate) struct Burst(UnboundedReceiver<(usize, Try)>);
+pub(crate) struct Burst(UnboundedReceiver<(usize, Run)>);
 
 impl Seat {
     /// Adds a try to the burst. Returns the try if the burst has ended.
-    pub(crate) fn fill(self, own: Try) -> Option<Try> {
+    pub(crate) fn fill(self, own: Run) -> Option<Run> {
         self.tries.send((self.place, own)).err().map(|refused| refused.0.1)
     }
 }
@@ -41,7 +34,7 @@ impl Burst {
     }
 
     /// Waits until each seat is filled or dropped, and returns the tries in the order of their seats.
-    pub(crate) async fn gather(mut self) -> Vec<Try> {
+    pub(crate) async fn gather(mut self) -> Vec<Run> {
         let mut tries = Vec::new();
         loop {
             match tokio::time::timeout(PATIENCE, self.0.recv()).await {

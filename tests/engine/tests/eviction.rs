@@ -5,7 +5,7 @@ use std::sync::mpsc::channel;
 
 use kvs_engine::cache::{Cache, Evict, EvictionCause, Unexpiring};
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Backend as _, Completion, KvStore, KvsEngine as _, Options, Outcome, Work};
+use kvs_engine::{Backend as _, Completion, KvStore, KvsEngine as _, Options, Outcome, Run, Work};
 
 use crate::support::{open_with, wait_until};
 use crate::volume::Volume;
@@ -44,7 +44,7 @@ fn an_eviction_spares_a_key_that_has_no_expiry_when_it_runs() {
     let unexpiring = Unexpiring::KeptExceptStrings(vec![b"view:".to_vec()]);
     let eviction = Evict { keys: keys.map(Vec::from).into(), unexpiring };
     let (sender, result) = channel();
-    store.enqueue(Work::Program(Box::new(eviction)), Completion::call(move |result| drop(sender.send(result))));
+    store.begin(Run::now(Work::Program(Box::new(eviction)), Completion::call(move |result| drop(sender.send(result)))));
     store.flush().unwrap();
 
     assert_eq!(result.recv().unwrap(), Ok(Outcome::Done));

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Work};
+use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Run, Work};
 use kvs_testing::Hooked;
 use support::wait_until;
 
@@ -158,7 +158,7 @@ fn drop_last_handle_during(thread: &'static str, call: &'static str, fails: bool
         // finished.
         sender.send((result, copied.after_kill())).unwrap();
     };
-    store.enqueue(Work::Operation(set("key")), Completion::call(on_result));
+    store.begin(Run::now(Work::Operation(set("key")), Completion::call(on_result)));
     drop(store);
     change.open();
 

@@ -9,8 +9,8 @@ use kvs_engine::feed::{Event, WatchedKeys};
 use kvs_engine::limits::DEFAULT_MAX_VALUE_BYTES;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Backend as _, Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Watchers,
-    Work, version_of,
+    Backend as _, Completion, Draft, Held, KvStore, KvsEngine as _, Limits, Options, Outcome, Result, Round, Run,
+    Start, Watchers, Work, WriteRules, version_of,
 };
 
 use crate::contract::programs::{Script, run};
@@ -36,7 +36,7 @@ fn run_rounds(store: &KvStore, works: impl IntoIterator<Item = Work>) -> (Vec<Re
     let (mut results, mut rounds) = (Vec::new(), 1);
     for work in works {
         let (sender, result) = channel();
-        assert!(store.queue(work, Completion::call(move |result| drop(sender.send(result))), false));
+        assert!(store.begin(Run::new(work, Completion::call(move |result| drop(sender.send(result))), Start::InRound)));
         results.push(result);
     }
     while store.run_queued() {
@@ -57,7 +57,14 @@ fn with_list(disk: &MemoryStorage, options: &Options) -> KvStore {
 fn round_of(works: &[Work]) -> Round {
     let mut nothing = |_: &[u8], _| Ok(None::<Held>);
     let watchers = Watchers { are_of_group: false, keys: &WatchedKeys::default };
-    Round::run(Draft::new(&mut nothing, Limits::default(), 1), watchers, works, |_| Ok(()), |_| false)
+    Round::run(
+        Draft::new(&mut nothing, Limits::default(), 1),
+        &WriteRules::default(),
+        watchers,
+        works,
+        |_| Ok(()),
+        |_| false,
+    )
 }
 
 #[test]

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use kvs_engine::log::{FramedLog, LogOptions, ReadLimits};
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Backend as _, Complete, Completion, KvStore, KvsEngine, Observer, Operation, Options, Outcome, SyncPolicy, Work,
+    Backend as _, Complete, Completion, KvStore, KvsEngine, Observer, Operation, Options, Outcome, Run, SyncPolicy,
+    Work,
 };
 use kvs_testing::Hooked;
 use support::{Random, wait_until};
@@ -252,8 +253,10 @@ fn enqueued_writes_share_an_fsync_and_a_long_queue_commits_without_a_kick() {
         let returned = Arc::new(Returned::default());
         let enqueue = |number: u64| {
             let completion = Completion::new(Arc::clone(&returned) as Arc<dyn Complete>, number);
-            store
-                .enqueue(Work::Operation(Operation::Set { key: key(number).into(), value: b"v".to_vec() }), completion);
+            store.begin(Run::now(
+                Work::Operation(Operation::Set { key: key(number).into(), value: b"v".to_vec() }),
+                completion,
+            ));
         };
         (0..10).for_each(enqueue);
         store.kick();

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Scan, Work};
+use kvs_engine::{Backend as _, Completion, Error, KvStore, KvsEngine as _, Operation, Run, Scan, Work};
 use kvs_testing::EngineCalls as _;
 
 use crate::group::{Members, retry, wait_for};
@@ -175,7 +175,7 @@ fn a_scan_and_a_version_include_the_writes_that_were_submitted_before_them() {
         let (store, key) = (members.store(number % 3), number.to_string().into_bytes());
         let (sender, written) = mpsc::channel();
         let set = Operation::Set { key: key.clone(), value: Vec::new() };
-        store.enqueue(Work::Operation(set), Completion::call(move |result| drop(sender.send(result))));
+        store.begin(Run::now(Work::Operation(set), Completion::call(move |result| drop(sender.send(result)))));
         let scan = Scan { prefix: key.clone(), ..Scan::default() };
         let is_seen = retry(|| match number % 2 {
             0 => Ok(!store.scan(&scan)?.entries.is_empty()),

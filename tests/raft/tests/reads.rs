@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_engine::backup::GROUP_KEYS;
-use kvs_engine::{Backend as _, Completion, KvsEngine as _, Operation, Options, Work};
+use kvs_engine::{Backend as _, Completion, KvsEngine as _, Operation, Options, Run, Work};
 use kvs_raft::{Group, ReplicatedStore, Role, ShardSettings, Wanted};
 use kvs_testing::EngineCalls as _;
 
@@ -37,10 +37,10 @@ fn a_direct_read_does_not_hold_beside_a_write_of_its_key() {
     wait_for("the key is idle", || read(store, b"key", || {}) == Some(Some(b"old".to_vec())));
 
     // This write begins before the read, and ends during the read.
-    store.enqueue(
+    store.begin(Run::now(
         Work::Operation(Operation::Set { key: b"key".to_vec(), value: b"new".to_vec() }),
         Completion::call(drop),
-    );
+    ));
     let finish_write = || {
         store.kick();
         wait_for("the write ends", || read(store, b"key", || {}) == Some(Some(b"new".to_vec())));

@@ -12,7 +12,7 @@ use kvs_engine::flushes::Flushes;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Backend, Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvsEngine, Listing, Operation, Page, PlainSet,
-    Program, Result, Scan, Stats, Work,
+    Program, Result, Run, Scan, Stats, Work,
 };
 
 /// The calls that a test can change. Each has the meaning that it has in [`Backend`].
@@ -29,7 +29,7 @@ pub trait Double: Send + Sync + 'static {
     }
 
     fn enqueue_program(&self, program: Box<dyn Program>, completion: Completion) {
-        self.inner().enqueue(Work::Program(program), completion);
+        self.inner().begin(Run::now(Work::Program(program), completion));
         self.inner().kick();
     }
 
@@ -101,19 +101,15 @@ impl<D: Double> KvsEngine for Doubled<D> {
 }
 
 impl<D: Double> Backend for Doubled<D> {
-    fn enqueue(&self, work: Work, completion: Completion) {
-        match work {
+    fn begin(&self, run: Run) -> bool {
+        run.for_each(|work, completion| match work {
             Work::Operation(operation) => self.0.enqueue_operation(operation, completion),
             Work::Program(program) => self.0.enqueue_program(program, completion),
-        }
+        });
+        false
     }
 
     fn enqueue_sets(&self, _sets: &[PlainSet<'_>], _completion_for: &mut dyn FnMut(usize) -> Completion) {}
-
-    fn queue(&self, work: Work, completion: Completion, _has_open_reply: bool) -> bool {
-        self.enqueue(work, completion);
-        false
-    }
 
     fn run_queued(&self) -> bool {
         false

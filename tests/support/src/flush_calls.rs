@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::mpsc;
 
 use kvs_engine::flushes::Flush;
-use kvs_engine::{Backend, Completion, Draft, Outcome, Program, Result, Work};
+use kvs_engine::{Backend, Completion, Draft, Outcome, Program, Result, Run, Work};
 use serde_json::value::{RawValue, to_raw_value};
 
 /// Each call returns when its result is durable.
@@ -14,7 +14,7 @@ pub trait FlushCalls: Backend {
         let flush = Flush { id: kvs_engine::random_id(), database, prefix: prefix.into() };
         let (sender, result) = mpsc::channel();
         let completion = Completion::call(move |result| sender.send(result).unwrap());
-        self.enqueue(Work::Program(Box::new(BeginFlush(flush))), completion);
+        self.begin(Run::now(Work::Program(Box::new(BeginFlush(flush))), completion));
         self.kick();
         Ok(result.recv().unwrap()? == Outcome::Stored(true))
     }

@@ -39,6 +39,11 @@ impl History {
         Self { steps: Vec::with_capacity(steps), ..Self::default() }
     }
 
+    /// Whether the round has neither changed a key of a client nor published a message.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
     /// All events, each with its value.
     pub fn into_events(self) -> impl Iterator<Item = Event> {
         self.steps.into_iter().flatten().map(|step| step.into_event(true))

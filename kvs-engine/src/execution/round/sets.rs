@@ -7,8 +7,7 @@ use super::{Admission, History, KeyStep, MAX_BYTES, Ran, Round, Step, Work};
 use crate::error::Result;
 use crate::execution::cause::Cause;
 use crate::execution::draft::{CacheUpdate, Changed, Content, ContentChange, Held, Source};
-use crate::execution::stamps::{DraftStamps, Stamps};
-use crate::execution::write_counts::WrittenDatabases;
+use crate::execution::write_rules::WriteRules;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
 use crate::interface::operation::{Operation, Outcome};
@@ -18,7 +17,7 @@ impl Round {
     /// Like [`run`](Self::run), on a draft of `source` at the time `now`. `None` if the requests need that draft.
     pub fn of_sets<'w>(
         source: &mut dyn Source,
-        stamps: &Stamps,
+        rules: &WriteRules,
         now: u64,
         works: impl Iterator<Item = &'w Work> + Clone,
         admit: impl Fn(&Admission<'_>) -> Result<()>,
@@ -26,16 +25,14 @@ impl Round {
         let count = works.clone().try_fold(0, |count, work| as_set(work).map(|_| count + 1))?;
         let mut history = History::with_capacity(count);
         let mut changes = Vec::with_capacity(count);
-        let mut written = WrittenDatabases::default();
 
         for (key, value) in works.filter_map(as_set) {
-            if is_internal(key) || stamps.is_watched(key) || !replaces_only_string(source, key, now) {
+            if is_internal(key) || !replaces_only_string(source, key, now) {
                 return None;
             }
             let content = Content::from(Held::new(value.to_vec(), None));
             admit(&Admission::new(true, None, &[Changed { slot: 0, key, content: Some(&content) }])).ok()?;
 
-            written.add(key);
             changes.push((key.to_vec(), Some(content.clone())));
             let change = KeyStep { key: key.to_vec(), content: Some(content), cause: Cause::Request, is_pinned: false };
             history.push(Step::Change(change));
@@ -44,6 +41,7 @@ impl Round {
             }
         }
 
+        let permit = rules.direct(changes.iter().map(|(key, _)| &key[..]))?;
         let done = |_| Ran { result: Ok(Outcome::Done), has_effect: true, is_refused: false };
         Some(Self {
             ran: changes.iter().map(done).collect(),
@@ -51,9 +49,8 @@ impl Round {
             history,
             silent_keys: Vec::new(),
             upkeep_keys: Vec::new(),
-            written,
             cache_update: CacheUpdate::default(),
-            stamps: DraftStamps::default(),
+            permit,
             flush: None,
             has_missed: false,
             panic: None,
@@ -83,7 +80,6 @@ fn last_of_each_key(mut changes: Vec<ContentChange>) -> Vec<ContentChange> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
     use crate::error::Error;
@@ -118,10 +114,16 @@ mod tests {
             let keys = ["z", "live", "z", "a", "live", "z"];
             let works: Vec<Work> =
                 keys.into_iter().zip(b'0'..).map(|(key, byte)| set(key, vec![byte; bytes])).collect();
-            let direct = Round::of_sets(&mut stored, &Stamps::default(), NOW, works.iter(), admit).unwrap();
+            let direct = Round::of_sets(&mut stored, &WriteRules::default(), NOW, works.iter(), admit).unwrap();
             let watchers = Watchers { are_of_group: true, keys: &WatchedKeys::default };
-            let on_draft =
-                Round::run(Draft::new(&mut stored, Limits::default(), NOW), watchers, &works, admit, |_| false);
+            let on_draft = Round::run(
+                Draft::new(&mut stored, Limits::default(), NOW),
+                &WriteRules::default(),
+                watchers,
+                &works,
+                admit,
+                |_| false,
+            );
 
             let [direct, on_draft] = [direct, on_draft]
                 .map(|round| (format!("{:?}", round.ran), round.changes, Vec::from_iter(round.history.into_events())));
@@ -131,12 +133,12 @@ mod tests {
 
     #[test]
     fn any_other_request_leaves_the_round_to_a_draft() {
-        let stamps = Arc::<Stamps>::default();
-        stamps.watch(b"watched");
+        let rules = WriteRules::default();
+        rules.watch(b"watched");
         let sets = ["expired", "list", "damaged", "refused", "watched"].map(|key| set(key, Vec::new()));
         for other in sets.into_iter().chain([Work::Operation(Operation::Remove { key: b"live".into() })]) {
             let works = [set("a", Vec::new()), other];
-            assert!(Round::of_sets(&mut stored, &stamps, NOW, works.iter(), admit).is_none());
+            assert!(Round::of_sets(&mut stored, &rules, NOW, works.iter(), admit).is_none());
         }
     }
 }

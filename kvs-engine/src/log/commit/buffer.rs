@@ -215,6 +215,7 @@ impl<W> WriteBuffer<W> {
 
     /// Takes the whole queue as one group.
     pub(super) fn begin_commit(&mut self, syncs: bool) -> CommitBatch {
+        debug_assert!(!self.is_committing(), "no other group is being written");
         self.queue.iter_mut().for_each(|chunk| chunk.pad(syncs));
         let chunks = Arc::new(std::mem::take(&mut self.queue));
         let bytes = std::mem::take(&mut self.queued_bytes) as u64;
@@ -237,8 +238,9 @@ impl<W> WriteBuffer<W> {
         CommitBatch { chunks, bytes, records, writes, last_sequence: self.taken_sequence, to_sync }
     }
 
-    /// Ends a group and returns its waiters. If `is_ok` is false, the caller must already have poisoned the log.
+    /// Ends a group and returns its waiters.
     pub(super) fn finish_commit(&mut self, batch: CommitBatch, is_ok: bool) -> Vec<W> {
+        debug_assert!(is_ok || self.poisoned().is_some(), "a failed group has poisoned the log");
         self.batch = None;
         if is_ok && batch.to_sync.is_some() {
             self.synced_sequence.fetch_max(batch.last_sequence, Ordering::Relaxed);

@@ -10,11 +10,12 @@ use std::sync::Arc;
 
 use super::Database;
 use crate::error::Result;
-use crate::execution::draft::{Draft, Held};
+use crate::execution::draft::Held;
 use crate::execution::flushes::{Flush, record_keys};
+use crate::execution::round::Work;
+use crate::execution::write_rules::Permit;
 use crate::interface::completion::Completion;
 use crate::interface::limits::CLEAR_BATCH_KEYS;
-use crate::interface::operation::Outcome;
 use crate::sled::commit::Queued;
 use crate::sled::pending::Locked;
 
@@ -26,9 +27,9 @@ impl Database {
 
         self.flushes.begin(flush.clone(), 0);
         let result = self
-            .write(&[(record_key.clone(), Some(Held::new(flush.to_record(), None)))])
+            .write(Permit::of_upkeep(), &[(record_key.clone(), Some(Held::new(flush.to_record(), None)))])
             .and_then(|()| self.remove_keys(flush, shards))
-            .and_then(|()| self.write(&[(record_key.clone(), None)]));
+            .and_then(|()| self.write(Permit::of_upkeep(), &[(record_key.clone(), None)]));
         // No request may see half of a flush.
         let result = result.map_err(|error| self.queue.set_poison(format!("a flush failed: {error}")));
         self.flushes.end(&record_key);
@@ -84,8 +85,7 @@ impl Database {
     }
 
     fn remove_batch(&self, flush: &Flush, keys: &[::sled::IVec], shards: &mut Locked<'_>) -> Result<()> {
-        let remove =
-            |draft: &mut Draft<'_>| keys.iter().try_fold(Outcome::Done, |done, key| draft.remove(key).map(|_| done));
-        self.run_round(shards, flush.cause(), remove, &mut Some(Completion::call(drop))).map(drop)
+        let removal = Work::removal_of(keys.iter().map(|key| key.to_vec()));
+        self.run_round(shards, flush.cause(), &removal, &mut Some(Completion::call(drop))).map(drop)
     }
 }

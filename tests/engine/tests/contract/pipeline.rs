@@ -3,7 +3,7 @@
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use kvs_engine::{Backend, Complete, Completion, Mutation, Operation, Outcome, Result, Work};
+use kvs_engine::{Backend, Complete, Completion, Mutation, Operation, Outcome, Result, Run, Work};
 
 /// How long to wait for an expected event. The timeout can be long, because only a failing test reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
@@ -50,7 +50,7 @@ impl<'a, E: Backend> Pipeline<'a, E> {
     /// Enqueues an operation. The engine may delay the operation until `kick` is called.
     pub(crate) fn enqueue(&mut self, operation: Operation) {
         let sink = Arc::clone(&self.responses) as Arc<dyn Complete>;
-        self.engine.enqueue(Work::Operation(operation), Completion::new(sink, self.submitted as u64));
+        self.engine.begin(Run::now(Work::Operation(operation), Completion::new(sink, self.submitted as u64)));
         self.submitted += 1;
     }
 

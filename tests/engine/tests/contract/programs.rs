@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvs_engine::limits::{DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_BYTES};
 use kvs_engine::{
     Action, Backend, Completion, Draft, Error, Expected, KvsEngine, Measure, Observer, Operation, Options, Outcome,
-    Program, Result, Work,
+    Program, Result, Run, Work,
 };
 use kvs_testing::EngineCalls as _;
 use serde_json::value::RawValue;
@@ -53,10 +53,10 @@ fn start(
     code: impl Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static,
 ) -> Receiver<Result<Outcome>> {
     let (sender, result) = channel();
-    engine.enqueue(
+    engine.begin(Run::now(
         Work::Program(Box::new(Script { is_read_only, code })),
         Completion::call(move |result| drop(sender.send(result))),
-    );
+    ));
     engine.kick();
     result
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
-use kvs_engine::{Backend as _, Completion, KvStore, KvsEngine as _, Operation, Options, Work};
+use kvs_engine::{Backend as _, Completion, KvStore, KvsEngine as _, Operation, Options, Run, Work};
 use kvs_testing::sized;
 
 use crate::kvs_recovery::{contents, open, options, segments, step};
@@ -191,7 +191,7 @@ fn torn_tail_also_discards_the_next_segment() {
     is_blocked.store(true, Ordering::SeqCst);
     for key in ["torn", "behind"] {
         let operation = Operation::Set { key: key.into(), value: vec![b'x'; 5_000] };
-        store.enqueue(Work::Operation(operation), Completion::call(drop));
+        store.begin(Run::now(Work::Operation(operation), Completion::call(drop)));
     }
     is_blocked.store(false, Ordering::SeqCst);
     store.flush().unwrap();

@@ -10,7 +10,7 @@ use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
-    Backend, Clock, Completion, DiskRead, Draft, KeyIterator, KvStore, KvsEngine, Operation, Options, Program,
+    Backend, Clock, Completion, DiskRead, Draft, KeyIterator, KvStore, KvsEngine, Operation, Options, Program, Run,
     Source as _, Work,
 };
 use kvs_testing::{Double, Doubled};
@@ -63,7 +63,7 @@ impl Double for ObservedStore {
 
     fn enqueue_program(&self, program: Box<dyn Program>, completion: Completion) {
         self.count_job();
-        self.store.enqueue(Work::Program(program), completion);
+        self.store.begin(Run::now(Work::Program(program), completion));
         self.store.kick();
     }
 
