@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
+use crate::result::{CommandResult, reply_of};
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
-use kvs_engine::{Attempt, Hold, Outcome, Program};
+use kvs_engine::{Outcome, Program};
 use kvs_protocol::ErrorCode;
+use kvs_protocol::forwarded::{Attempt, ClientContext};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -24,7 +26,7 @@ use crate::channels::Channels;
 use crate::command::{self, Command};
 use crate::credit::Taken;
 use crate::draft::Draft;
-use crate::encoding::{to_outcome, unwrap, wrap, write_value};
+use crate::encoding::{to_outcome, write_value};
 use crate::holds::{has_result, take};
 use crate::host::Host;
 use crate::label::Label;
@@ -59,11 +61,9 @@ pub struct Batch {
     rights: Rights,
     /// See [`ScriptCalls`].
     recorded_calls: AtomicU64,
-    /// See [`Program::client`].
+    /// These are the fields of a [`ClientContext`].
     client: Option<u64>,
-    /// See [`Program::attempt`].
     attempt: Option<Attempt>,
-    /// See [`Program::stamps`].
     stamps: Option<Vec<u64>>,
 }
 
@@ -92,7 +92,7 @@ impl Batch {
     /// # Errors
     /// The error of the batch's command.
     pub fn check(outcome: Outcome) -> Result<()> {
-        unwrap(outcome).map(drop)
+        reply_of(outcome).map(drop)
     }
 
     fn new(steps: Steps, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
@@ -162,6 +162,25 @@ impl Batch {
         Self { channels: Some(Arc::clone(channels)), ..self }
     }
 
+    /// Names the connection that has sent the batch, with a number that is unique among the members of a group.
+    pub fn set_client(&mut self, client: u64) {
+        self.client = Some(client);
+    }
+
+    /// Says which try of a blocking command the batch is.
+    pub fn set_attempt(&mut self, attempt: Attempt) {
+        self.attempt = Some(attempt);
+        if let [Step::Command(command)] = &mut self.steps[..] {
+            command.cause = attempt.cause;
+        }
+    }
+
+    /// Whether the result may depend on the subscribers of the group.
+    #[must_use]
+    pub fn counts_subscribers(&self) -> bool {
+        self.commands().any(Command::counts_subscribers)
+    }
+
     /// Keeps the batch's scripts in the cache of this member, and sends them along if the batch goes to the leader. A
     /// new leader then has the scripts that a client loaded through its predecessor.
     pub fn attach_scripts(&mut self) {
@@ -171,6 +190,24 @@ impl Batch {
             .collect();
         self.attached.sort_by(|one, other| one.digest().cmp(other.digest()));
         self.attached.dedup_by(|one, other| one.digest() == other.digest());
+    }
+
+    /// The digest and the source of each [attached](Self::attach_scripts) script.
+    pub fn attached_scripts(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.attached.iter().map(|script| (script.digest(), script.source()))
+    }
+
+    /// The JSON in which a member sends the batch to its leader.
+    #[must_use]
+    pub fn to_json(&self) -> Box<RawValue> {
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.rights)
+    }
+
+    /// What goes to the leader beside the JSON.
+    #[must_use]
+    pub fn context(&self) -> ClientContext {
+        let hold = self.commands().next().and_then(|command| command.hold.as_deref().cloned());
+        ClientContext { client: self.client, attempt: self.attempt, stamps: self.stamps.clone(), hold }
     }
 
     /// Reads a batch that another member has sent.
@@ -183,6 +220,18 @@ impl Batch {
         let watched = watched.filter(|_| steps.is_some());
         let rights = Rights { job_keys: rights.limit_keys().then(|| Arc::clone(&scripts.job_keys)), ..rights };
         Ok(Self { rights, ..Self::new(steps.unwrap_or_default().into(), watched, version, scripts) })
+    }
+
+    /// Gives such a batch its [context](Self::context) and its [scripts](Self::attached_scripts) back.
+    #[must_use]
+    pub fn with_context(mut self, context: ClientContext, scripts: Vec<(String, Arc<[u8]>)>) -> Self {
+        if let [Step::Command(command)] = &mut self.steps[..] {
+            command.hold = context.hold.map(Box::new);
+        }
+        if let Some(attempt) = context.attempt {
+            self.set_attempt(attempt);
+        }
+        Self { client: context.client, stamps: context.stamps, received: scripts, ..self }
     }
 
     /// The stored keys whose values the reply may contain.
@@ -292,53 +341,12 @@ impl Program for Batch {
         self.scripts.program_limits()
     }
 
-    fn client(&self) -> Option<u64> {
-        self.client
-    }
-
-    fn set_client(&mut self, client: u64) {
-        self.client = Some(client);
-    }
-
-    fn attempt(&self) -> Option<Attempt> {
-        self.attempt
-    }
-
-    fn set_attempt(&mut self, attempt: Attempt) {
-        self.attempt = Some(attempt);
-        if let [Step::Command(command)] = &mut self.steps[..] {
-            command.cause = attempt.cause;
-        }
-    }
-
-    fn stamps(&self) -> Option<&[u64]> {
-        self.stamps.as_deref()
-    }
-
-    fn set_stamps(&mut self, stamps: Vec<u64>) {
-        self.stamps = Some(stamps);
-    }
-
-    fn hold(&self) -> Option<&Hold> {
-        self.commands().next()?.hold.as_deref()
-    }
-
-    fn set_hold(&mut self, hold: Hold) {
-        if let [Step::Command(command)] = &mut self.steps[..] {
-            command.hold = Some(Box::new(hold));
-        }
-    }
-
-    fn counts_subscribers(&self) -> bool {
-        self.commands().any(Command::counts_subscribers)
-    }
-
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
         if let Some(shards) = self.scripts.shards.get().filter(|_| self.watched.is_some())
             && let Err(failure) =
                 shards.check("multi", self.commands().flat_map(|it| slotted_words(it.row, &it.words())))
         {
-            return Ok(wrap(Err(failure)));
+            return Ok(CommandResult::Failed(failure).into());
         }
         let began = Instant::now();
         keys.set_memory_budget(self.scripts.memory_budget);
@@ -348,7 +356,7 @@ impl Program for Batch {
         // The cache may have dropped a script. If one does not compile here, its command reports that it is missing.
         let missing = self.received.iter().filter(|(digest, _)| self.scripts.find(digest.as_bytes()).is_none());
         missing.for_each(|(_, source)| drop(self.scripts.load(source)));
-        let taken = Taken::new(self.hold().is_some());
+        let taken = Taken::new(self.commands().next().is_some_and(|command| command.hold.is_some()));
         let traffic = self.channels.as_deref().map(Channels::traffic);
         let script_calls = traffic.and_then(|traffic| ScriptCalls::new(traffic, &self.recorded_calls));
         let mut draft = Draft::new(keys, &self.scripts, command::call);
@@ -356,7 +364,7 @@ impl Program for Batch {
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
         draft.rights = &self.rights;
         draft.script_calls = script_calls.as_ref();
-        let outcome = match (&self.watched, &self.steps[..]) {
+        let result = match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)])
                 if let Some((client, attempt)) = self.client.zip(self.attempt)
                     && command.row.is_write() =>
@@ -369,27 +377,14 @@ impl Program for Batch {
                 let result = result.or_else(|failure| blocking::wait_despite(failure, command, &mut draft));
                 take::finish(command, result, &mut draft, self.version)
             }
-            (None, _) => wrap(Err(unknown_to_leader())),
-            (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
+            (None, _) => CommandResult::Failed(unknown_to_leader()),
+            (Some(_), _) => draft.atomically(|draft| self.run_all(draft)).map_err(discarded).into(),
         };
         // A late request runs again, and must use its credit only once.
         kvs_engine::deadline::check()?;
         taken.has_stored_result.set(keys.needs_space() && self.stores_only_results());
         self.scripts.accounts.settle(self.client, &taken, keys);
         self.note_if_long(began.elapsed());
-        Ok(outcome)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.rights)
-    }
-
-    fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<RawValue> {
-        self.attached.iter().for_each(|script| detach(script.digest(), script.source()));
-        self.to_json()
-    }
-
-    fn attach(&mut self, digest: String, source: Arc<[u8]>) {
-        self.received.push((digest, source));
+        Ok(result.into())
     }
 }

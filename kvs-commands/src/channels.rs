@@ -18,8 +18,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use kvs_engine::database::split;
-use kvs_engine::feed::{Direction, Event, Feed, Group, Subject, Subscribers, Subscriptions};
+use kvs_engine::feed::{Event, Feed};
 use kvs_protocol::channels::{HIDDEN, SHARD};
+use kvs_protocol::link::{Direction, Group, Link, Subject, Subscribers, Subscriptions};
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
 use inbox::{Frame, Needed};
@@ -75,6 +76,8 @@ pub struct Channels {
     /// Taken under the key locks and under the feed's lock. Only the lock of an inbox is taken under it.
     lists: Mutex<Lists>,
     feed: OnceLock<Weak<Feed>>,
+    /// Not set on a single server.
+    link: OnceLock<Arc<Link>>,
     subscribers: AtomicUsize,
     pub(crate) notifications: Setting,
     tracking: Tracking,
@@ -106,6 +109,17 @@ impl Channels {
         self.feed.get_or_init(|| Arc::downgrade(feed));
     }
 
+    /// Connects the channels to the group of this member. Only the first call has an effect.
+    pub fn join(&self, link: Arc<Link>) {
+        self.link.get_or_init(|| link);
+    }
+
+    /// `None` on a single server.
+    #[must_use]
+    pub fn link(&self) -> Option<&Arc<Link>> {
+        self.link.get()
+    }
+
     /// The requests that this server keeps for monitors.
     #[inline]
     #[must_use]
@@ -116,7 +130,7 @@ impl Channels {
     /// The group of this member; `None` on a single server.
     #[must_use]
     pub fn group(&self) -> Option<Arc<dyn Group>> {
-        self.feed()?.group()
+        self.link()?.group()
     }
 
     /// Records that a subject has gained or lost a subscriber, if that is one for keyspace notifications.
@@ -346,7 +360,7 @@ impl Channels {
     }
 
     fn remote(&self) -> Arc<Vec<Subscriptions>> {
-        self.feed().map(|feed| feed.remote_subscriptions()).unwrap_or_default()
+        self.link().map(|link| link.reports()).unwrap_or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, Lists> {

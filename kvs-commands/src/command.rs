@@ -2,9 +2,11 @@
 
 use std::borrow::Cow;
 
+use crate::result::reply_of;
 use kvs_engine::database::stored_key;
-use kvs_engine::{AttemptCause, Hold, Kind, Outcome};
+use kvs_engine::{Kind, Outcome};
 use kvs_protocol::WireError;
+use kvs_protocol::forwarded::{AttemptCause, Hold};
 use kvs_protocol::shards::slot_of;
 use smallvec::SmallVec;
 use zeroize::Zeroize as _;
@@ -12,7 +14,6 @@ use zeroize::Zeroize as _;
 use crate::args::{self, Args, WordList, check_name};
 use crate::channels::Channels;
 use crate::draft::{Caller, Draft};
-use crate::encoding::unwrap;
 use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
@@ -175,7 +176,7 @@ impl Command {
     /// # Errors
     /// The error of the command.
     pub fn stamped_keys(&self, outcome: Outcome) -> Result<Vec<WatchedKey>> {
-        watch::read_reply(&unwrap(outcome)?, self.keys().map(Cow::into_owned).collect())
+        watch::read_reply(&reply_of(outcome)?, self.keys().map(Cow::into_owned).collect())
             .ok_or_else(|| Failure::invalid("the leader has sent no versions of the keys"))
     }
 

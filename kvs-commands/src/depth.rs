@@ -4,13 +4,13 @@
 
 use std::time::Instant;
 
+use crate::result::reply_of;
 use kvs_engine::collection::Stream;
 use kvs_engine::{Kind, Outcome};
 use serde::{Deserialize, Serialize};
 
 use crate::args::{Args, Key, ONE_KEY};
 use crate::draft::Draft;
-use crate::encoding::unwrap;
 use crate::holds::has_waiting_jobs;
 use crate::queue_ages::Backlog;
 use crate::row::{READ, Row, row};
@@ -50,7 +50,7 @@ impl Depth {
     /// The result of the [batch](Self::batch) that measures a key; `None` if it has failed.
     #[must_use]
     pub fn of(outcome: Outcome) -> Option<Self> {
-        serde_json::from_slice(unwrap(outcome).ok()?.strip_prefix(b"+")?).ok()
+        serde_json::from_slice(reply_of(outcome).ok()?.strip_prefix(b"+")?).ok()
     }
 }
 

@@ -4,11 +4,11 @@
 //! of a group and the server's memory limits handle only bytes.
 
 use kvs_engine::Outcome;
-use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::{write_array, write_bulk, write_map, write_set};
 
 use crate::doubles::show_double;
+use crate::result::CommandResult;
 use crate::value::{Blocked, Failure, Result, Value};
 use crate::wait::Wait;
 
@@ -18,6 +18,11 @@ const FRAMING_BYTES: usize = 24;
 /// The outcome that carries the result of a command.
 #[must_use]
 pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
+    encode_result(result, version).into()
+}
+
+#[inline]
+pub(crate) fn encode_result(result: Result<Value>, version: Version) -> CommandResult {
     let encode = |value: &Value| {
         let mut reply =
             Vec::with_capacity(FRAMING_BYTES + if let Value::Bytes(bytes) = value { bytes.len() } else { 0 });
@@ -25,35 +30,14 @@ pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
         reply
     };
     match result {
-        Ok(Value::Error(failure)) | Err(failure) => wrap(Err(failure)),
+        Ok(Value::Error(failure)) | Err(failure) => CommandResult::Failed(failure),
         Ok(Value::Blocked(blocked)) => {
             let Blocked { keys, timeout, otherwise: _, retry_with, wakes_all } = *blocked;
             let (otherwise, retry_with) = (encode(&Value::NilArray), retry_with.unwrap_or_default());
-            Wait { keys, timeout, otherwise, retry_with, wakes_all }.into_outcome()
+            CommandResult::Blocked { wait: Wait { keys, timeout, otherwise, retry_with, wakes_all }, is_yield: false }
         }
-        Ok(value) => wrap(Ok(encode(&value))),
+        Ok(value) => CommandResult::Reply(encode(&value)),
     }
-}
-
-/// The outcome that carries an encoded reply. An error keeps its code, which the metrics need.
-pub(crate) fn wrap(reply: Result<Vec<u8>>) -> Outcome {
-    match reply {
-        Ok(reply) => Outcome::Value(Some(reply)),
-        Err(failure) => Outcome::All(vec![Ok(Outcome::Value(serde_json::to_vec(&failure).ok()))]),
-    }
-}
-
-/// The inverse of [`wrap`].
-pub(crate) fn unwrap(outcome: Outcome) -> Result<Vec<u8>> {
-    let failure = match outcome {
-        Outcome::Value(Some(reply)) => return Ok(reply),
-        Outcome::All(wrapped) => match &wrapped[..] {
-            [Ok(Outcome::Value(Some(json)))] => serde_json::from_slice(json).ok(),
-            _ => None,
-        },
-        _ => None,
-    };
-    Err(failure.unwrap_or_else(|| Failure { code: ErrorCode::Internal, text: "ERR the reply is not valid".to_owned() }))
 }
 
 /// The lines of an encoded reply with their line ends, without the contents of its bulk strings.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::result::reply_of;
 use kvs_engine::Outcome;
 use kvs_engine::flushes::Flush;
 use kvs_protocol::ErrorCode;
@@ -9,7 +10,6 @@ use kvs_protocol::resp::Version;
 
 use crate::batch::Batch;
 use crate::command::Command;
-use crate::encoding::unwrap;
 use crate::holds::sweep::{INDEX_QUEUE, LIST_HOLDS, RETURN_HOLD};
 use crate::holds::{Queue, Receipt};
 use crate::lua::Scripts;
@@ -40,7 +40,7 @@ impl Batch {
     /// # Errors
     /// The error of the flush.
     pub fn has_flushed(outcome: Outcome) -> Result<bool> {
-        match unwrap(outcome) {
+        match reply_of(outcome) {
             Ok(reply) => Ok(reply == b":1\r\n"),
             // A leader of 0.10.0 lacks the command.
             Err(failure) if failure.code == ErrorCode::NotSupported => Err(during_upgrade()),

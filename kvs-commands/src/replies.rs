@@ -1,10 +1,11 @@
 //! `Format` says how to write the reply to one command.
 
+use crate::result::reply_of;
 use kvs_engine::Outcome;
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_bulk;
 
-use crate::encoding::{lines, unwrap, write_failure, write_integer};
+use crate::encoding::{lines, write_failure, write_integer};
 use crate::statistics::CommandId;
 use crate::value::Result;
 
@@ -32,6 +33,13 @@ pub(crate) enum Part {
 }
 
 impl Format {
+    /// Whether the request has become an operation of the engine, whose outcome is no [`CommandResult`](crate::CommandResult).
+    #[inline]
+    #[must_use]
+    pub const fn is_plain(self) -> bool {
+        self.is_plain
+    }
+
     pub(crate) fn whole(version: Version) -> Self {
         Self { version, is_plain: false, part: Part::Whole, is_muted: false, command: CommandId::NONE }
     }
@@ -69,7 +77,7 @@ impl Format {
     /// The error of the command.
     #[inline]
     pub fn open(self, outcome: Outcome) -> Result<Outcome> {
-        if self.is_plain { Ok(outcome) } else { unwrap(outcome).map(|reply| Outcome::Value(Some(reply))) }
+        if self.is_plain { Ok(outcome) } else { reply_of(outcome).map(|reply| Outcome::Value(Some(reply))) }
     }
 
     /// Whether a result is no error, and so is the same when it is [opened](Self::open).

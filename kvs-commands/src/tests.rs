@@ -11,9 +11,9 @@ mod work;
 
 use std::sync::Arc;
 
+use crate::result::reply_of;
 use kvs_engine::{Clock, Program as _};
 
-use crate::encoding::unwrap;
 use crate::limits::MAX_OPTIONS;
 use crate::row::Flag;
 use crate::testing::connection::{Connection, Route};
@@ -134,7 +134,7 @@ fn a_script_keeps_the_scope_of_its_client_on_the_leader() {
         };
         let sent = Batch::of_command(command, kvs_protocol::resp::Version::Two, Arc::default());
         let json = sent.within(Rights::of(Scope::database(0).and(Scope::database(2)))).to_json();
-        let reply = unwrap(run_batch(&store.engine, Batch::from_json(&json, Arc::default()).unwrap()).unwrap());
+        let reply = reply_of(run_batch(&store.engine, Batch::from_json(&json, Arc::default()).unwrap()).unwrap());
         reply.map_or_else(|failure| failure.text, |reply| String::from_utf8(reply).unwrap())
     };
     for call in ["'select', N", "'move', 'k', N", "'copy', 'k', 'k', 'replace', 'DB', N"] {
@@ -200,7 +200,7 @@ fn a_forwarded_batch_keeps_its_form() {
     let run = |json: &str| {
         let batch = Batch::from_json(&serde_json::from_str::<Box<_>>(json).unwrap(), Arc::default()).unwrap();
         let text = batch.to_json().get().to_owned();
-        (text, unwrap(run_batch(&Store::new().engine, batch).unwrap()).map_err(|failure| failure.text))
+        (text, reply_of(run_batch(&Store::new().engine, batch).unwrap()).map_err(|failure| failure.text))
     };
     let json = r#"{"resp":3,"watched":[["k",0]],"steps":[{"command":{"db":2,"words":["GET",{"base64":"/w=="}]}},{"reply":"+OK\r\n"}]}"#;
     assert_eq!(run(json), (json.to_owned(), Ok(b"*2\r\n_\r\n+OK\r\n".to_vec())));
@@ -226,7 +226,7 @@ fn info_shows_only_the_databases_of_its_client_on_the_leader() {
     let sent = Batch::of_command(commands.remove(0), kvs_protocol::resp::Version::Two, Arc::default());
     let json = sent.within(Rights::of(Scope::database(2))).to_json();
     let received = Batch::from_json(&json, store.scripts_of_leader()).unwrap();
-    let reply = String::from_utf8(unwrap(run_batch(&store.engine, received).unwrap()).unwrap()).unwrap();
+    let reply = String::from_utf8(reply_of(run_batch(&store.engine, received).unwrap()).unwrap()).unwrap();
     assert!(reply.contains("db2:keys=1,") && !reply.contains("db0"), "{reply}");
     assert!(json.get().contains(r#"["WITHIN","4","INFO","keyspace"]"#), "{json}");
 }

@@ -7,12 +7,11 @@
 //!
 //! Invariant: the lines decide only who gets an element, so a new leader may begin without them.
 
+use kvs_protocol::forwarded::{Attempt, AttemptCause};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-use kvs_engine::{Attempt, AttemptCause};
 
 /// Beyond this many places, all lines are forgotten. The leader does not notice when a waiting client disconnects.
 const MAX_PLACES: usize = 128 * 1024;

@@ -61,6 +61,7 @@ mod kvs;
 pub mod log;
 mod memory;
 mod options;
+pub mod own_programs;
 mod pages;
 pub mod repair;
 #[cfg(feature = "sled")]
@@ -86,7 +87,7 @@ pub use execution::flush_step::FlushStep;
 pub use execution::flushes;
 pub use execution::listings::Listing;
 pub use execution::moving;
-pub use execution::program::{Attempt, AttemptCause, Hold, Program};
+pub use execution::program::Program;
 pub use execution::round::{Admission, History, Ran, Round, Watchers, Work};
 pub use execution::run::{Run, Start};
 pub use execution::stamps;
@@ -119,6 +120,5 @@ pub use system::log_throttle::LogThrottle;
 pub use system::progress::Progress;
 pub use system::random::random_id;
 pub use system::scheduling::make_thread_patient;
-pub use system::send_queue::unacknowledged_bytes;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

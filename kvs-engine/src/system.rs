@@ -9,6 +9,5 @@ pub(crate) mod prefetch;
 pub(crate) mod progress;
 pub(crate) mod random;
 pub(crate) mod scheduling;
-pub(crate) mod send_queue;
 pub(crate) mod sync;
 pub(crate) mod threads;

@@ -1,5 +1,5 @@
 //! Lets the clients of this member reach those of the whole group, as if all were connected to one server. `Clients`
-//! implements the engine's [`Group`] for the threads of the server, and passes their requests to the Raft thread.
+//! implements [`Group`] for the threads of the server, and passes their requests to the Raft thread.
 
 pub(crate) mod counting;
 pub(crate) mod questions;
@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join3;
-use kvs_engine::feed::{Group, Subscribers, SubscriptionChange};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::node::Node;
+use kvs_protocol::link::{Group, Subscribers, SubscriptionChange};
 use questions::Question;
 
 /// The queues are bounded, because each change and question is a pending request of a client.
@@ -22,12 +22,12 @@ struct Clients {
     questions: UnboundedSender<Question>,
 }
 
-/// Connects the feed of a member to its group. The result serves the requests of the feed, until it is dropped.
+/// Connects the clients of a member to its group. The result serves their requests, until it is dropped.
 pub(crate) fn join(node: &Arc<Node>) -> impl Future<Output = ()> + use<> {
     let (changes, sent_changes) = unbounded_channel();
     let (questions, sent_questions) = unbounded_channel();
     let clients = Arc::new(Clients { node: Arc::clone(node), changes, questions });
-    node.frontend.store.feed.join(Arc::downgrade(&clients) as _);
+    node.link.set_group(Arc::downgrade(&clients) as _);
     async move {
         let node = &clients.node;
         join3(reporting::run(node, sent_changes), counting::watch_silence(node), questions::run(node, sent_questions))

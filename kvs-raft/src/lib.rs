@@ -120,6 +120,6 @@ pub use group::status::{MemberStatus, Role, Status};
 pub use member::Group;
 pub use ownership::{ShardSettings, Wanted};
 pub use replicated::ReplicatedStore;
-pub use requests::work::ReadProgram;
+pub use requests::programs::{Attached, NoPrograms, Programs};
 pub use storage::source::record_replaced;
 pub use storage::verify::verify_member;

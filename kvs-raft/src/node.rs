@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use kvs_engine::{Error, KvsEngine as _};
+use kvs_protocol::link::Link;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, Raft, RaftMetrics};
 
@@ -19,6 +20,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::{Instant, sleep};
 use crate::base::timing::allowance;
 use crate::peers::client::Peers;
+use crate::peers::hello::Interests;
 use crate::peers::hello::{Hello, Time};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
@@ -48,6 +50,8 @@ pub(crate) struct Node {
     pub(crate) forwarders: Mutex<BTreeMap<u64, Weak<Outbox>>>,
     /// On a follower, the entries that wait to be applied.
     pub(crate) backlog: Mutex<Backlog>,
+    /// Connects this member with the clients of its server.
+    pub(crate) link: Arc<Link>,
     /// On the leader, the subscribers of all members.
     pub(crate) subscribers: Arc<SubscriberCounts>,
     /// Held from the start of a round until its entry is appended, and while `subscribers` takes a report.
@@ -105,7 +109,8 @@ impl Node {
         let peers = Peers { network: Arc::clone(&network), own: Arc::clone(&own), store: Arc::clone(store) };
         let raft = Raft::new(store.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
         own.metrics.get_or_init(|| raft.metrics());
-        let subscribers = Arc::new(SubscriberCounts::new(Arc::clone(&store.feed)));
+        let link = Arc::<Link>::default();
+        let subscribers = Arc::new(SubscriberCounts::new(Arc::clone(&link)));
         Ok(Arc::new(Self {
             raft,
             frontend,
@@ -114,6 +119,7 @@ impl Node {
             forwarded: Arc::default(),
             forwarders: Mutex::default(),
             backlog: Mutex::default(),
+            link,
             subscribers,
             round_lock: tokio::sync::Mutex::default(),
             slow_read_lock: tokio::sync::Mutex::default(),
@@ -161,6 +167,13 @@ impl Node {
                 Some(at) => Leader::Remote { node, address: at.addr.clone() },
                 None => Leader::Unknown,
             },
+        }
+    }
+
+    fn interests(&self) -> Interests {
+        Interests {
+            subscriptions: self.link.clients().map(|clients| clients.subscriptions()).unwrap_or_default(),
+            watched: self.frontend.store.feed.watches.running().into_iter().map(kvs_engine::text::Key).collect(),
         }
     }
 
@@ -223,7 +236,7 @@ impl Node {
             volume_bytes: store.options.cache.as_ref().and_then(|_| self.local().volume_bytes()),
             checks_clients: Some(self.own.checks_clients),
             client_address: self.own.client_address.get().cloned(),
-            subscriptions: Some(store.feed.subscriptions()).filter(|it| !it.is_empty()),
+            subscriptions: Some(self.interests()).filter(|it| *it != Interests::default()),
             time: Some(Time { machine: clock.machine_time(), store: clock.now(), lead_ms: clock.lead_ms() }),
         }
     }

@@ -43,7 +43,7 @@ use crate::peers::hello::{Hello, Lead};
 use crate::peers::secure::Peer;
 use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
-use crate::requests::work::ReadProgram;
+use crate::requests::programs::Programs;
 use crate::shards;
 use crate::storage::diverged::contradicts;
 use crate::storage::snapshot::Snapshot;
@@ -58,13 +58,13 @@ const BACKLOG_CHECK: Duration = Duration::from_millis(1);
 type Responses = BoxStream<'static, Response>;
 
 /// Accepts connections until the member stops.
-pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program: ReadProgram) {
+pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, programs: Arc<dyn Programs>) {
     loop {
         match listener.accept().await {
             Ok(stream) => {
-                let (node, read_program) = (Arc::clone(&node), Arc::clone(&read_program));
+                let (node, programs) = (Arc::clone(&node), Arc::clone(&programs));
                 spawn(async move {
-                    if let Err(error) = serve(stream, &node, &read_program).await {
+                    if let Err(error) = serve(stream, &node, &programs).await {
                         tracing::debug!(%error, "the connection of another member broke");
                     }
                 });
@@ -77,7 +77,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program
     }
 }
 
-async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> io::Result<()> {
+async fn serve(stream: Stream, node: &Arc<Node>, programs: &Arc<dyn Programs>) -> io::Result<()> {
     let (stream, peer) = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
     let ((mut reader, mut writer), mut line, mut permit) = (halves(stream), Vec::new(), Permit::default());
@@ -156,7 +156,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             Request::Read(reads) => {
                 let is_first = remote_reads.is_none();
                 let remote_reads = remote_reads.get_or_insert_default();
-                remote_reads.serve(reads, node, read_program);
+                remote_reads.serve(reads, node, programs);
                 if !is_first {
                     continue;
                 }
@@ -171,7 +171,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             Request::Submit(texts) => {
                 let mut messages = vec![texts];
                 ahead = add_arrived(&mut reader, &mut line, &mut messages);
-                for message in prepare(messages, node, &permit, read_program).await {
+                for message in prepare(messages, node, &permit, programs).await {
                     let submitted = message.and_then(|message| submit(message, node, &mut permit));
                     let is_refused = submitted.is_err();
                     let response = submitted.map_or_else(refuse, |response| Box::pin(response));

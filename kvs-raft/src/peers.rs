@@ -21,10 +21,10 @@ mod route;
 pub(crate) mod secure;
 pub(crate) mod shard_messages;
 pub(crate) mod snapshot;
+mod subjects;
 
 use std::io;
 
-use kvs_engine::feed::Subject;
 use openraft::alias::SnapshotMetaOf;
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteResponse};
 use serde::de::DeserializeOwned;
@@ -35,6 +35,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as
 use crate::storage::types::{EntryId, Types, Vote};
 use crate::storage::wire_result::WireResult;
 use hello::{Hello, Lead};
+use kvs_protocol::link::Subject;
 use page::{WirePage, WireScan};
 use raft_messages::{Appended, Candidacy};
 use shard_messages::{Answer, Envelope};
@@ -143,6 +144,7 @@ pub(crate) struct SubscriberReport {
     pub(crate) member: u64,
     /// The term of the member's vote, at a time after the changes.
     pub(crate) term: u64,
+    #[serde(with = "subjects")]
     pub(crate) counts: Vec<(Subject, usize)>,
     /// Whether a client waits for the position, which must then be confirmed.
     pub(crate) awaited: bool,

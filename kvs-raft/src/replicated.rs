@@ -42,7 +42,7 @@ use crate::ownership::{ShardSettings, Wanted};
 use crate::panics::fail_on_panic;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
-use crate::requests::work::ReadProgram;
+use crate::requests::programs::{NoPrograms, Programs};
 use crate::run::run;
 use crate::storage::state::Position;
 
@@ -76,13 +76,20 @@ impl ReplicatedStore {
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
     pub fn open(directory: &Path, options: Options, group: Group) -> Result<Self> {
-        let refuse: ReadProgram = Arc::new(|_| Err("this member runs only operations".to_owned()));
-        Self::open_shard(directory, options, group, DEFAULT_ROUND_TRIP, None, refuse, ShardSettings::default())
+        Self::open_shard(
+            directory,
+            options,
+            group,
+            DEFAULT_ROUND_TRIP,
+            None,
+            Arc::new(NoPrograms),
+            ShardSettings::default(),
+        )
     }
 
     /// Like [`open`](Self::open), with all settings of a server. The timeouts follow `round_trip`. The members are looked
-    /// up in `domain`, in place of the domain in their addresses. As the leader, this member reads forwarded programs
-    /// with `read_program`.
+    /// up in `domain`, in place of the domain in their addresses. `programs` encodes and decodes the
+    /// programs that go to the leader.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -92,7 +99,7 @@ impl ReplicatedStore {
         group: Group,
         round_trip: Duration,
         domain: Option<String>,
-        read_program: ReadProgram,
+        programs: Arc<dyn Programs>,
         shard: ShardSettings,
     ) -> Result<Self> {
         let (sender, started) = mpsc::channel();
@@ -100,7 +107,7 @@ impl ReplicatedStore {
         let serve = async move {
             match start(&directory, &options, group, Timing { round_trip }, domain, shard).await {
                 Ok((node, listener)) => {
-                    let running = run(Arc::clone(&node), listener, read_program);
+                    let running = run(Arc::clone(&node), listener, programs);
                     let _ = sender.send(Ok(node));
                     // Each wake-up of the runtime's main future would cost a system call.
                     drop(tokio::spawn(running).await);
@@ -130,6 +137,12 @@ impl ReplicatedStore {
     #[must_use]
     pub fn health(&self) -> Health {
         Health::of(&self.shared.node)
+    }
+
+    /// Connects the clients of this member with those of the group.
+    #[must_use]
+    pub fn link(&self) -> Arc<kvs_protocol::link::Link> {
+        Arc::clone(&self.shared.node.link)
     }
 
     /// The facts about the group on which the server bases its decisions.

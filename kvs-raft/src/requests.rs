@@ -7,6 +7,7 @@ pub(crate) mod frontend;
 pub(crate) mod open_reads;
 pub(crate) mod outbox;
 pub(crate) mod pending;
+pub(crate) mod programs;
 pub(crate) mod queue;
 mod turns;
 pub(crate) mod work;

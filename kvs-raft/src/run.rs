@@ -10,23 +10,23 @@ use crate::group::{
     clocks, copied, damage, election, hand_over, health, log_compaction, membership, missing_files, subscribers,
 };
 use crate::node::Node;
-use crate::requests::work::ReadProgram;
+use crate::requests::programs::Programs;
 use crate::{clients, peer_server, shards};
 
 /// Serves clients and other members until the member is asked to stop.
 ///
-/// The member's feed has its group when this function returns, before the result is polled.
-pub(crate) fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) -> impl Future<Output = ()> {
+/// The member's link has its group when this function returns, before the result is polled.
+pub(crate) fn run(node: Arc<Node>, listener: Listener, programs: Arc<dyn Programs>) -> impl Future<Output = ()> {
     let clients = Task::spawn(clients::join(&node));
     async move {
-        serve(node, listener, read_program).await;
+        serve(node, listener, programs).await;
         drop(clients);
     }
 }
 
-async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
+async fn serve(node: Arc<Node>, listener: Listener, programs: Arc<dyn Programs>) {
     let tasks = [
-        Task::spawn(peer_server::accept(listener, Arc::clone(&node), read_program)),
+        Task::spawn(peer_server::accept(listener, Arc::clone(&node), Arc::clone(&programs))),
         Task::spawn(Arc::clone(&node).watch_leader()),
         Task::spawn(election::watch(Arc::clone(&node))),
         Task::spawn(confirm::confirm_reads(Arc::clone(&node))),
@@ -44,7 +44,7 @@ async fn serve(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
         Task::spawn(shards::run(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
     ];
-    dispatch::dispatch(&node).await;
+    dispatch::dispatch(&node, programs).await;
     drop(tasks);
     if let Err(error) = node.raft.shutdown().await {
         tracing::error!(%error, "the replication did not stop cleanly");

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvs_engine::feed::{Direction, Feed, Subject, Subscribers};
+use kvs_protocol::link::{Direction, Link, Subject, Subscribers};
 use kvs_protocol::resp::Pattern;
 use openraft::Instant as _;
 
@@ -15,7 +15,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
 
 pub(crate) struct SubscriberCounts {
-    feed: Arc<Feed>,
+    link: Arc<Link>,
     /// Rounds take this lock. Only the feed's listener is called under it.
     members: Mutex<BTreeMap<u64, MemberCounts>>,
 }
@@ -40,8 +40,8 @@ pub(crate) struct Registration {
 }
 
 impl SubscriberCounts {
-    pub(crate) fn new(feed: Arc<Feed>) -> Self {
-        Self { feed, members: Mutex::default() }
+    pub(crate) fn new(link: Arc<Link>) -> Self {
+        Self { link, members: Mutex::default() }
     }
 
     /// Replaces the counts of a member by none.
@@ -76,13 +76,13 @@ impl SubscriberCounts {
     fn forget(&self, counts: Option<MemberCounts>) {
         let Some(MemberCounts { channels, patterns, .. }) = counts else { return };
         for subject in channels.into_keys().map(Subject::Channel).chain(patterns.into_keys().map(Subject::Pattern)) {
-            self.tell_listener(&subject, Direction::Unsubscribe);
+            self.tell_clients(&subject, Direction::Unsubscribe);
         }
     }
 
-    fn tell_listener(&self, subject: &Subject, direction: Direction) {
-        if let Some(listener) = self.feed.listener() {
-            listener.count_subject(subject, direction);
+    fn tell_clients(&self, subject: &Subject, direction: Direction) {
+        if let Some(clients) = self.link.clients() {
+            clients.count_subject(subject, direction);
         }
     }
 
@@ -136,8 +136,8 @@ impl Registration {
         counts.is_silent = false;
         for (subject, count) in changed {
             match (counts.set(subject, *count), count) {
-                (false, 1..) => self.counts.tell_listener(subject, Direction::Subscribe),
-                (true, 0) => self.counts.tell_listener(subject, Direction::Unsubscribe),
+                (false, 1..) => self.counts.tell_clients(subject, Direction::Subscribe),
+                (true, 0) => self.counts.tell_clients(subject, Direction::Unsubscribe),
                 _ => {}
             }
         }

@@ -41,7 +41,8 @@ use kvs_commands::{
     Batch, Channels, Client, Clients, CommandId, ReadCommand, Registration, Request, Rights, Scripts, Value, to_outcome,
 };
 use kvs_engine::database::stored_key;
-use kvs_engine::{Attempt, AttemptCause, Backend, Completion, PlainSet, Program as _, Run, Start, Work};
+use kvs_engine::{Backend, Completion, PlainSet, Run, Start, Work};
+use kvs_protocol::forwarded::{Attempt, AttemptCause};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, LOADS_SECTION, Verb, WireError, slow};
 use serde_json::json;
@@ -469,7 +470,7 @@ impl Handler {
         }
         let prefix = stored_key(database, &watch.prefix).into_owned();
         let running = feed.watches.begin(&prefix);
-        let group = feed.group();
+        let group = self.waiting.channels.group();
         let viewer = Arc::<Session>::clone(session);
         let watcher = Watcher::new(watch, database, viewer, (registration, running), feed, self.waiting.add_watcher());
 

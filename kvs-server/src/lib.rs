@@ -29,6 +29,8 @@ mod connection;
 mod data_dir;
 mod diagnostics;
 mod error;
+#[cfg(feature = "replication")]
+mod forwarded;
 mod handler;
 mod health;
 mod housekeeping;

@@ -177,18 +177,7 @@ fn open_member(
     let group = kvs_raft::Group { members, own, secrets, checks_clients, reset_steps };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
     let unexpiring = options.cache.as_ref().map(|cache| cache.unexpiring.clone()).unwrap_or_default();
-    let read_batch: kvs_raft::ReadProgram =
-        Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
-            Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
-            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json, &unexpiring) => {
-                Ok(Box::new(eviction))
-            }
-            Err(_) if let Some(trim) = kvs_engine::collection::Trim::from_json(json) => Ok(Box::new(trim)),
-            // A member that has just lost the leadership may forward a step of its housekeeping.
-            Err(_) if let Some(step) = kvs_engine::FlushStep::from_json(json) => Ok(Box::new(step)),
-            Err(_) if let Some(retire) = kvs_engine::collection::Retire::from_json(json) => Ok(Box::new(retire)),
-            Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
-        });
+    let programs = Arc::new(crate::forwarded::Forwarded { scripts, channels, unexpiring });
     let shard = shards::for_replication(server.shards.as_ref(), &group.secrets)?;
     let path = &data_dir.path;
     // Otherwise the data would count as that of a single server that grows, which does not wait for a majority.
@@ -196,7 +185,8 @@ fn open_member(
         kvs_raft::found_at_next_start(path)
             .map_err(|error| ServerError::io(format!("cannot write into {}", path.display()), error))?;
     }
-    let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
+    let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, programs, shard)?;
+    opened.channels.join(member.link());
     member.set_client_address(server.addr);
     if settings.archived == Some(true) {
         member.expect_archive();

@@ -17,9 +17,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kvs_commands::{ChannelFigures, Channels, ClientQuery, Clients};
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::expired_fields::ExpiredFields;
-use kvs_engine::feed::{Direction, Event, Feed, Listener, Subject, Subscriptions};
+use kvs_engine::feed::{Event, Feed, Listener};
 use kvs_engine::flushes::{BEGUN_CHANNEL, SWEPT_CHANNEL};
 use kvs_engine::{Held, Kind};
+use kvs_protocol::link::{Direction, LocalClients, Subject, Subscriptions};
 use prometheus::IntCounter;
 use tokio::sync::{Notify, watch};
 
@@ -71,7 +72,7 @@ impl Waiting {
         expired_fields: IntCounter,
         copies: Arc<AtomicU64>,
     ) -> Arc<Self> {
-        let waiters = Arc::new(Waiters::new(feed.as_ref()));
+        let waiters = Arc::new(Waiters::new(feed.as_ref(), channels.link().cloned()));
         let watchers = watch::Sender::new(0);
         let arrivals = Arc::default();
         let waiting = Arc::new(Self {
@@ -88,6 +89,9 @@ impl Waiting {
             expired_fields,
             copies,
         });
+        if let Some(link) = waiting.channels.link() {
+            link.set_clients(Arc::downgrade(&waiting) as _);
+        }
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -182,15 +186,17 @@ impl Listener for Waiting {
         self.wake_all();
     }
 
+    fn has_clients(&self) -> bool {
+        self.figures().clients() > 0
+    }
+}
+
+impl LocalClients for Waiting {
     fn subscriptions(&self) -> Subscriptions {
         self.channels.subscriptions()
     }
 
-    fn has_clients(&self) -> bool {
-        self.figures().clients() > 0
-    }
-
-    fn remote_subscriptions(&self, reports: &[Subscriptions]) {
+    fn follow(&self, reports: &[Subscriptions]) {
         self.channels.follow(reports);
     }
 

@@ -1,18 +1,17 @@
 //! Runs one try of a blocking command. In a group, its client [takes turns](crate::turns) with those of other members.
 
-use kvs_engine::Outcome;
+use crate::result::CommandResult;
 use kvs_engine::database::stored_key;
 use kvs_protocol::resp::Version;
 
 use crate::command::Command;
 use crate::credit::JobStep;
 use crate::draft::Draft;
-use crate::encoding::to_outcome;
+use crate::encoding::encode_result;
 use crate::holds::take;
 use crate::named_keys;
 use crate::turns::{Line, Try};
 use crate::value::{Blocked, Failure, Result, Value};
-use crate::wait::Wait;
 
 /// Clients take turns while the elements last for at most this many runs of the command. A longer queue has enough for
 /// many waiters, which then need not wait for each other.
@@ -27,7 +26,7 @@ struct Rehearsal {
 }
 
 /// Runs the command, unless the client must yield.
-pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, version: Version) -> Outcome {
+pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, version: Version) -> CommandResult {
     let turns = &draft.scripts.turns;
     let line_of = |key: &[u8]| Line::of(key, command.consumer_group());
     let lines_of = |keys: &[Vec<u8>]| keys.iter().map(|key| line_of(key)).collect::<Vec<_>>();
@@ -41,7 +40,7 @@ pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, versi
             sources = lines_of(&changed);
             if sources.iter().any(|line| turns.must_yield(this, *line)) {
                 turns.wait(this, lines_of(&blocked.keys), blocked.timeout);
-                return Wait::mark_as_yield(to_outcome(Ok(Value::Blocked(blocked)), version));
+                return encode_result(Ok(Value::Blocked(blocked)), version).yielding();
             }
         }
         Some(Rehearsal { changed, blocked: None }) => turns.dissolve(&lines_of(&changed)),
@@ -52,14 +51,14 @@ pub(super) fn try_in_turn(command: &Command, this: Try, draft: &mut Draft, versi
         Ok(Value::Blocked(blocked)) => Some((lines_of(&blocked.keys), blocked.timeout)),
         _ => None,
     };
-    let outcome = take::finish(command, result, draft, version);
+    let result = take::finish(command, result, draft, version);
     match wait {
         // A late round runs again, and must find the lines as they were.
         _ if kvs_engine::deadline::check().is_err() => {}
         Some((lines, timeout)) => turns.wait(this, lines, timeout),
         None => turns.leave(this, &sources),
     }
-    outcome
+    result
 }
 
 /// Lets a client wait on if its try has failed only because another client has given a key another type. As in Redis, a
@@ -109,8 +108,8 @@ fn rehearse(command: &Command, draft: &mut Draft) -> Option<Rehearsal> {
 mod tests {
     use std::sync::Arc;
 
-    use kvs_engine::AttemptCause::{self, Sent, Woken};
-    use kvs_engine::{Attempt, Program as _};
+    use kvs_protocol::forwarded::Attempt;
+    use kvs_protocol::forwarded::AttemptCause::{self, Sent, Woken};
 
     use super::*;
     use crate::testing::connection::{Connection, Route};
@@ -141,7 +140,7 @@ mod tests {
         let mut batch = batch(store, take);
         batch.set_client(member);
         batch.set_attempt(Attempt { member, cause });
-        Wait::of(&run_batch(&store.engine, batch).unwrap()).is_none()
+        matches!(run_batch(&store.engine, batch).unwrap().into(), CommandResult::Reply(_))
     }
 
     fn store_with_workers(take: &str) -> Store {

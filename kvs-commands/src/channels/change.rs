@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use kvs_engine::feed::{Boundary, Direction, Subject, SubscriptionChange};
 use kvs_engine::{Completion, Error, Outcome};
+use kvs_protocol::link::{Boundary, Direction, Subject, SubscriptionChange};
 
 use super::Channels;
 use super::inbox::Inbox;

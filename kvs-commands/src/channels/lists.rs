@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kvs_engine::feed::{Subject, Subscribers};
 use kvs_protocol::channels::SHARD;
+use kvs_protocol::link::{Subject, Subscribers};
 use kvs_protocol::resp::Pattern;
 
 use super::inbox::Inbox;

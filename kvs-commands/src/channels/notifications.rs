@@ -9,8 +9,9 @@ use std::time::UNIX_EPOCH;
 
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::expired_fields::{ENDED_HASH_CHANNEL, ExpiredFields};
-use kvs_engine::feed::{Cause, Event, Subscriptions};
+use kvs_engine::feed::{Cause, Event};
 use kvs_protocol::channels::KEYSPACE;
+use kvs_protocol::link::Subscriptions;
 
 /// The channels of notifications begin with these bytes. Until a client chooses the classes, only a pattern that begins
 /// with them too receives notifications. So a subscriber of `*` gets none that it would not get from a new Redis.

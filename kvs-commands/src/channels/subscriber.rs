@@ -5,7 +5,7 @@ use std::mem::take;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kvs_engine::feed::{Direction, SubscriptionChange};
+use kvs_protocol::link::{Direction, SubscriptionChange};
 use kvs_protocol::resp::Version;
 
 use super::change::{Change, Later, report};

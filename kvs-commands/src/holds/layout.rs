@@ -68,6 +68,13 @@ impl Receipt {
         Self { queue, field: format!("{now}:{id:016x}:{:016x}:{place}", hasher.finish()) }
     }
 
+    /// The receipt in a [result](crate::CommandResult::Held).
+    #[must_use]
+    pub fn of(stored_queue: &[u8], field: String) -> Self {
+        let (database, name) = kvs_engine::database::split(stored_queue);
+        Self { queue: Queue { database, name: name.to_vec() }, field }
+    }
+
     /// A text that is the same for all holds of one job.
     #[must_use]
     pub fn digest(&self) -> &str {

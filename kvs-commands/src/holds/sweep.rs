@@ -1,5 +1,6 @@
 //! Lists holds and returns their jobs, with commands that clients can't send.
 
+use crate::result::reply_of;
 use kvs_engine::{Kind, Outcome};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,6 @@ use super::libraries::Namespaced;
 use super::record::Record;
 use crate::args::{Args, Key, Keys, NO_KEY};
 use crate::draft::Draft;
-use crate::encoding::unwrap;
 use crate::row::{READ, REMOVE, Row, row};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -238,7 +238,7 @@ fn to_reply(value: &impl Serialize) -> Value {
 }
 
 fn from_reply<T: DeserializeOwned>(outcome: Outcome) -> Result<T> {
-    let reply = unwrap(outcome)?;
+    let reply = reply_of(outcome)?;
     // The first line has the length.
     let json = reply.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
     serde_json::from_slice(json).map_err(Failure::invalid)

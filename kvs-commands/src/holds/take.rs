@@ -4,8 +4,10 @@
 
 use std::borrow::Cow;
 
-use kvs_engine::database::{split, stored_key};
-use kvs_engine::{Hold, Kind, Outcome};
+use crate::result::CommandResult;
+use kvs_engine::Kind;
+use kvs_engine::database::stored_key;
+use kvs_protocol::forwarded::Hold;
 use kvs_protocol::queues::held_key;
 use kvs_protocol::resp::Version;
 
@@ -14,7 +16,7 @@ use super::libraries;
 use crate::args::Key;
 use crate::command::Command;
 use crate::draft::Draft;
-use crate::encoding::to_outcome;
+use crate::encoding::encode_result;
 use crate::rights::UNLIMITED;
 use crate::row::QueueUse;
 use crate::value::{Failure, Result, Value};
@@ -81,25 +83,6 @@ impl Command {
     }
 }
 
-impl Receipt {
-    /// Takes the receipt out of the outcome of a command, and leaves the reply.
-    pub fn split_off(outcome: &mut Outcome) -> Option<Self> {
-        use Outcome::{All, Done, Value};
-        let All(parts) = outcome else { return None };
-        let [Ok(reply), Ok(Value(Some(key))), Ok(Value(Some(field)))] = &mut parts[..] else { return None };
-        let (database, name) = split(key);
-        let queue = Queue { database, name: name.to_vec() };
-        let receipt = Self { queue, field: String::from_utf8_lossy(field).into_owned() };
-        *outcome = std::mem::replace(reply, Done);
-        Some(receipt)
-    }
-
-    fn attach_to(self, reply: Outcome) -> Outcome {
-        let key = stored_key(self.queue.database, &self.queue.name).into_owned();
-        Outcome::All([reply, Outcome::Value(Some(key)), Outcome::Value(Some(self.field.into()))].map(Ok).into())
-    }
-}
-
 fn may_recognize(command: &Command, key: &[u8]) -> bool {
     libraries::may_take_unusual_job(command, key) && !libraries::has_tokens(key)
 }
@@ -120,15 +103,17 @@ pub(crate) fn add_further_keys(command: &Command, hold: &Hold, keys: &mut Vec<Co
     }
 }
 
-/// The outcome of a command that has run. If it has taken a job, holds that job first.
-pub(crate) fn finish(command: &Command, result: Result<Value>, draft: &mut Draft, version: Version) -> Outcome {
-    let (Some(hold), Ok(reply)) = (command.hold.as_deref(), &result) else { return to_outcome(result, version) };
-    let Ok(Some(job)) = job_of(command, hold, reply, draft) else { return to_outcome(result, version) };
+/// The result of a command that has run. If it has taken a job, holds that job first.
+pub(crate) fn finish(command: &Command, result: Result<Value>, draft: &mut Draft, version: Version) -> CommandResult {
+    let (Some(hold), Ok(reply)) = (command.hold.as_deref(), &result) else { return encode_result(result, version) };
+    let Ok(Some(job)) = job_of(command, hold, reply, draft) else { return encode_result(result, version) };
 
     // If a client has used the name of the hash for its own data, the worker still gets its job.
-    match draft.atomically(|draft| keep(job, hold.id, draft)) {
-        Ok(receipt) => receipt.attach_to(to_outcome(result, version)),
-        Err(_) => to_outcome(result, version),
+    match (draft.atomically(|draft| keep(job, hold.id, draft)), encode_result(result, version)) {
+        (Ok(Receipt { queue, field }), CommandResult::Reply(reply)) => {
+            CommandResult::Held { reply, queue: stored_key(queue.database, &queue.name).into_owned(), field }
+        }
+        (_, result) => result,
     }
 }
 

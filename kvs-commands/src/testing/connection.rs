@@ -8,7 +8,7 @@ use kvs_protocol::{Action, Expiry, Verb};
 
 use super::host::{Store, TestHost, run_batch};
 use crate::json::operation_of;
-use crate::{Accepted, Batch, Host as _, Request, Session, Wait, to_outcome};
+use crate::{Accepted, Batch, CommandResult, Host as _, Request, Session, Wait, to_outcome};
 
 /// How a batch reaches the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Connection {
     pub(crate) fn reply(&mut self, accepted: Accepted, out: &mut Vec<u8>) -> Option<Wait> {
         let Accepted { request, format, .. } = accepted;
         let result = self.run(request);
-        if let Some(wait) = result.as_ref().ok().and_then(Wait::of) {
+        if let Ok(CommandResult::Blocked { wait, .. }) = result.clone().map(CommandResult::from) {
             out.extend_from_slice(&wait.otherwise);
             return Some(wait);
         }
@@ -88,14 +88,9 @@ impl Connection {
         };
         batch.attach_scripts();
         if self.route == Route::Forwarded {
-            let stamps = batch.stamps().unwrap_or_default().to_vec();
-            let mut attachments = Vec::new();
-            let json = batch.to_detached_json(&mut |name, text| attachments.push((name.to_owned(), text.into())));
-            batch = Batch::from_json(&json, self.store.scripts_of_leader()).expect("a batch can be read back");
-            for (name, text) in attachments {
-                batch.attach(name, text);
-            }
-            batch.set_stamps(stamps);
+            let scripts = batch.attached_scripts().map(|(digest, source)| (digest.to_owned(), source.into())).collect();
+            let received = Batch::from_json(&batch.to_json(), self.store.scripts_of_leader());
+            batch = received.expect("a batch can be read back").with_context(batch.context(), scripts);
         }
         run_batch(&self.store.engine, batch.with_channels(self.host.channels()))
     }

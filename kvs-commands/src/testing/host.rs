@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::sync::{Arc, mpsc};
 
 use kvs_engine::database::DatabaseStats;
-use kvs_engine::feed::{Event, Listener, Subscriptions};
+use kvs_engine::feed::{Event, Listener};
 use kvs_engine::flushes::Flush;
-use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Program as _, Run, Scan, Work};
+use kvs_engine::{Backend, Clock, Completion, Kind, Listing, MemoryEngine, Outcome, Run, Scan, Work};
 use kvs_protocol::{ErrorCode, Token, WireError};
 
 use crate::rights::UNLIMITED;
@@ -105,10 +105,6 @@ impl Listener for Delivery {
 
     fn gap(&self) {
         self.0.report_gap();
-    }
-
-    fn subscriptions(&self) -> Subscriptions {
-        self.0.subscriptions()
     }
 }
 

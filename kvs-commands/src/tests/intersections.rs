@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::result::reply_of;
 use kvs_engine::{Draft, Held, Limits, Program as _};
 use kvs_protocol::resp::Version;
 
 use super::connect;
-use crate::encoding::unwrap;
 use crate::testing::connection::Route;
 use crate::{Batch, Request};
 
@@ -24,7 +24,7 @@ fn run(keys: &mut BTreeMap<Vec<u8>, Held>, line: &str) -> (String, usize) {
     let outcome = Batch::of_command(command, Version::Two, Arc::default()).run(&mut draft).unwrap();
     let changes = draft.finish().unwrap().changes;
     keys.extend(changes.into_iter().filter_map(|(key, held)| Some((key, held?))));
-    (String::from_utf8(unwrap(outcome).unwrap()).unwrap(), reads.len())
+    (String::from_utf8(reply_of(outcome).unwrap()).unwrap(), reads.len())
 }
 
 #[test]

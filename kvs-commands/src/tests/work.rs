@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::result::reply_of;
 use kvs_engine::{Draft, Held, Limits, Program as _};
 use kvs_protocol::resp::Version;
 
-use crate::encoding::unwrap;
 use crate::{Batch, Command, table};
 
 /// The time of all commands, in milliseconds since 1970.
@@ -35,7 +35,7 @@ impl Records {
                 None => self.0.remove(&key),
             };
         }
-        (String::from_utf8(unwrap(outcome).unwrap()).unwrap().replace("\r\n", " "), reads)
+        (String::from_utf8(reply_of(outcome).unwrap()).unwrap().replace("\r\n", " "), reads)
     }
 
     /// Runs a command whose reply begins with `start`, and which may read this many records.

@@ -26,6 +26,11 @@ impl Retire {
     pub fn from_json(json: &RawValue) -> Option<Self> {
         serde_json::from_str(json.get()).ok()
     }
+
+    /// The inverse of [`from_json`](Self::from_json).
+    pub(crate) fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(self).expect("a key can be serialized")
+    }
 }
 
 impl Program for Retire {
@@ -39,9 +44,5 @@ impl Program for Retire {
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         draft.retire_journal(&self.key).map(|()| Outcome::Done)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(self).expect("a key can be serialized")
     }
 }

@@ -42,6 +42,12 @@ impl Sweep {
         serde_json::from_str(json.get()).ok().map(|Json { sweep }| Self(sweep.into_bytes()))
     }
 
+    /// The inverse of [`from_json`](Self::from_json).
+    pub(crate) fn to_json(&self) -> Box<RawValue> {
+        let json = Json { sweep: String::from_utf8_lossy(&self.0).into_owned() };
+        to_raw_value(&json).expect("a string can be serialized")
+    }
+
     fn sweep(&self, draft: &mut Draft<'_>) -> Result<()> {
         let record = if self.0.starts_with(TRASH) { draft.get(&self.0)? } else { None };
         let Some(record) = record else { return Ok(()) };
@@ -90,10 +96,5 @@ impl Program for Sweep {
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         draft.may_use_reserve(true);
         draft.atomically(|draft| self.sweep(draft)).map(|()| Outcome::Done)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        let json = Json { sweep: String::from_utf8_lossy(&self.0).into_owned() };
-        to_raw_value(&json).expect("a string can be serialized")
     }
 }

@@ -39,6 +39,11 @@ impl Trim {
         Some(Self(trim.into_iter().map(|Key(key)| key).collect()))
     }
 
+    /// The inverse of [`from_json`](Self::from_json).
+    pub(crate) fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(&Json { trim: self.0.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
+    }
+
     fn trim(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         let mut allowed = TRIMMED_FIELDS;
         for key in &self.0 {
@@ -65,10 +70,6 @@ impl Program for Trim {
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         draft.atomically(|draft| self.trim(draft))
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&Json { trim: self.0.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
     }
 }
 

@@ -6,7 +6,6 @@ use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::fields::{begin_line, end_line};
@@ -201,10 +200,5 @@ impl Program for ReadLine {
         };
         let next = next.map(|rank| Outcome::Number(rank.cast_signed()));
         Ok(Outcome::All([Outcome::Value(Some(text))].into_iter().chain(next).map(Ok).collect()))
-    }
-
-    /// No leader accepts this program, because a dump reads a store of its own process.
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value("dump").expect("a string can be serialized")
     }
 }

@@ -117,6 +117,12 @@ impl Evict {
         let Json { evict } = serde_json::from_str(json.get()).ok()?;
         Some(Self { keys: evict.into_iter().map(|Key(key)| key).collect(), unexpiring: unexpiring.clone() })
     }
+
+    /// The inverse of [`from_json`](Self::from_json).
+    pub(crate) fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() })
+            .expect("keys can be written as JSON")
+    }
 }
 
 impl Program for Evict {
@@ -142,11 +148,6 @@ impl Program for Evict {
             }
         }
         Ok(Outcome::Done)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&Json { evict: self.keys.iter().cloned().map(Key).collect() })
-            .expect("keys can be written as JSON")
     }
 }
 

@@ -1,5 +1,5 @@
 //! Defines the hidden messages that report the expiry of hash fields. They travel with the removal, so each member of a
-//! group can count the fields and notify its subscribers.
+//! group can count the fields and notify its clients.
 
 /// The channel on which a request reports that it has removed expired fields of a hash.
 const FIELDS_CHANNEL: &[u8] = b"\0kvs/shard/\0expired-fields";

@@ -7,21 +7,17 @@
 //! * the listener receives every event, so only a watcher can fall behind.
 
 mod event;
-mod group;
 mod history;
-mod subscriptions;
 mod watches;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock};
 
 pub use super::cause::Cause;
 pub use event::Event;
-pub use group::{Boundary, Direction, Group, Subject, Subscribers, SubscriptionChange};
 pub(crate) use history::HISTORY_BYTES;
 pub use history::{Entry, Position, Reading};
-pub use subscriptions::Subscriptions;
 pub use watches::{RunningWatch, WatchedKeys, Watches};
 
 use self::history::History;
@@ -30,7 +26,6 @@ use crate::execution::write_rules::WriteRules;
 use crate::interface::completion::Completion;
 use crate::interface::database::is_internal;
 use crate::interface::kind::Kind;
-use crate::interface::text::Key;
 use crate::system::random::random_id;
 use crate::system::sync::Lock as _;
 
@@ -46,23 +41,9 @@ pub trait Listener: Send + Sync + 'static {
     /// Reports that an unknown number of events was skipped.
     fn gap(&self);
 
-    /// What this server reports to the other members.
-    fn subscriptions(&self) -> Subscriptions;
-
     /// Whether a client waits for events.
     fn has_clients(&self) -> bool {
         true
-    }
-
-    /// Receives the subscriptions that the other members have reported.
-    fn remote_subscriptions(&self, _reports: &[Subscriptions]) {}
-
-    /// On the leader: reports that a subject has got its first subscriber on some member, or has lost its last one.
-    fn count_subject(&self, _subject: &Subject, _direction: Direction) {}
-
-    /// Answers the [question](Group::ask_members) of another member. Unlike the other methods, it may take long.
-    fn answer(&self, _question: &str) -> Option<String> {
-        None
     }
 }
 
@@ -75,11 +56,9 @@ pub struct Feed {
     pub watches: Arc<Watches>,
     wants_strings: AtomicBool,
     listener: OnceLock<Arc<dyn Listener>>,
-    group: OnceLock<Weak<dyn Group>>,
     on_expected_client: OnceLock<Box<dyn Fn() + Send + Sync>>,
     /// Taken under the key locks, and held while the listener runs. No I/O happens under it.
     state: Mutex<State>,
-    remote_subscriptions: Mutex<Arc<Vec<Subscriptions>>>,
 }
 
 #[derive(Default)]
@@ -193,23 +172,6 @@ impl Feed {
         self.listener.get_or_init(|| listener);
     }
 
-    /// The listener; `None` until the server has started.
-    #[must_use]
-    pub fn listener(&self) -> Option<&dyn Listener> {
-        self.listener.get().map(|listener| &**listener)
-    }
-
-    /// Sets the group of this member. Only the first call has an effect.
-    pub fn join(&self, group: Weak<dyn Group>) {
-        self.group.get_or_init(|| group);
-    }
-
-    /// The group of this member; `None` on a single server.
-    #[must_use]
-    pub fn group(&self) -> Option<Arc<dyn Group>> {
-        self.group.get()?.upgrade()
-    }
-
     /// Makes a single server keep its changes from now on, unless it already does.
     pub fn start_history(&self) {
         let mut state = self.state.locked();
@@ -228,28 +190,6 @@ impl Feed {
     #[must_use]
     pub fn read(&self, after: &Position) -> Option<Reading> {
         self.state.locked().history.as_ref().map(|history| history.read(after))
-    }
-
-    /// What this server reports to the other members.
-    #[must_use]
-    pub fn subscriptions(&self) -> Subscriptions {
-        let of_clients = self.listener.get().map(|listener| listener.subscriptions()).unwrap_or_default();
-        Subscriptions { watched: self.watches.running().into_iter().map(Key).collect(), ..of_clients }
-    }
-
-    /// Stores the subscriptions that the other members have reported.
-    pub fn set_remote_subscriptions(&self, subscriptions: Vec<Subscriptions>) {
-        for Key(prefix) in subscriptions.iter().flat_map(|reported| &reported.watched) {
-            self.watches.renew(prefix);
-        }
-        self.listener.get().inspect(|listener| listener.remote_subscriptions(&subscriptions));
-        *self.remote_subscriptions.locked() = Arc::new(subscriptions);
-    }
-
-    /// The subscriptions that the other members have reported.
-    #[must_use]
-    pub fn remote_subscriptions(&self) -> Arc<Vec<Subscriptions>> {
-        Arc::clone(&self.remote_subscriptions.locked())
     }
 
     /// Fills a reserved place, and announces all requests before the first one that has not finished.

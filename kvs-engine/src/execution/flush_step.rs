@@ -32,6 +32,11 @@ impl FlushStep {
     pub fn from_json(json: &RawValue) -> Option<Self> {
         serde_json::from_str(json.get()).ok().map(Self)
     }
+
+    /// The inverse of [`from_json`](Self::from_json).
+    pub(crate) fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(&self.0).expect("keys and numbers can be written as JSON")
+    }
 }
 
 impl Program for FlushStep {
@@ -52,10 +57,6 @@ impl Program for FlushStep {
             Removal::Record(flush) => end(draft, flush)?,
         }
         Ok(Outcome::Done)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&self.0).expect("keys and numbers can be written as JSON")
     }
 }
 

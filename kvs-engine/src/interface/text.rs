@@ -14,7 +14,7 @@ const MAX_SHORT_BYTES: usize = 1024;
 
 /// A key in a list.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Key(#[serde(with = "self")] pub(crate) Vec<u8>);
+pub struct Key(#[serde(with = "self")] pub Vec<u8>);
 
 /// How many bytes the escapes of JSON may add to text. With more, long text is shorter in base64, as an array of small
 /// numbers is. `None` for short text.

@@ -10,7 +10,7 @@ thread_local! {
 
 /// From now on, waking this thread does not interrupt a running one. The thread keeps its share of the CPU.
 ///
-/// Call it on threads that wait for the disk and hold no locks. Otherwise, the thread that serves the sockets queues
+/// Call it on threads that wait for the disk and hold no locks. Otherwise, the thread that serves the clients queues
 /// behind all of them, and a request for a cached key waits for milliseconds.
 pub fn make_thread_patient() {
     if !IS_PATIENT.replace(true) {

@@ -53,6 +53,6 @@ pub(crate) async fn answer(node: Arc<Node>, question: String, until: u64) -> Res
     if node.own.clock.now() > until {
         return Err("the question is outdated");
     }
-    let answer = platform::compute(move || node.frontend.store.feed.listener()?.answer(&question)).await;
+    let answer = platform::compute(move || node.link.clients()?.answer(&question)).await;
     answer.map(Response::Answer).ok_or("this member can't answer the question")
 }

@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join;
-use kvs_engine::feed::{Boundary, Direction, Subject, SubscriptionChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, oneshot};
@@ -24,6 +23,7 @@ use crate::peers::connection::{Connection, unexpected};
 use crate::peers::{Request, Response, SubscriberReport};
 use crate::storage::types::EntryId;
 use crate::subscribers::Registration;
+use kvs_protocol::link::{Boundary, Direction, Subject, SubscriptionChange};
 
 /// The pause after a failed report.
 const RETRY: Duration = Duration::from_millis(25);

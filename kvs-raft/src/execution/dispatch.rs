@@ -19,6 +19,7 @@ use crate::execution::propose::Proposer;
 use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
 use crate::requests::pending::PendingBatch;
+use crate::requests::programs::Programs;
 
 /// How often a member without a leader checks for a new leader.
 const LEADER_CHECK: Duration = Duration::from_millis(2);
@@ -26,11 +27,12 @@ const LEADER_CHECK: Duration = Duration::from_millis(2);
 const TIMEOUT_CHECK: Duration = Duration::from_millis(250);
 
 /// Proposes or forwards each batch. Runs until the queue is closed.
-pub(crate) async fn dispatch(node: &Arc<Node>) {
+pub(crate) async fn dispatch(node: &Arc<Node>, programs: Arc<dyn Programs>) {
     let (queue, patience) = (&node.frontend.queue, node.own.timing.patience());
     let (own, network) = (Arc::clone(&node.own), Arc::clone(&node.network));
-    let mut forwarder = Forwarder::new(own, network, Arc::clone(&node.frontend), node.raft.metrics());
-    let mut proposer = Proposer::new(Arc::clone(node));
+    let mut forwarder =
+        Forwarder::new(own, network, Arc::clone(&node.frontend), node.raft.metrics(), Arc::clone(&programs));
+    let mut proposer = Proposer::new(Arc::clone(node), programs);
     // Since when no batch could be sent.
     let mut blocked_since: Option<Instant> = None;
     while let Some(batch) = queue.next_batch().await {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::requests::programs::Programs;
 use kvs_engine::{Error, Result, Work};
 use openraft::Instant as _;
 use openraft::errors::ClientWriteError;
@@ -39,6 +40,7 @@ const MAX_TIME: Duration = Duration::from_millis(50);
 
 pub(crate) struct Proposer {
     node: Arc<Node>,
+    programs: Arc<dyn Programs>,
     overlay: Overlay,
     /// Whether the last round took less than [`QUICK_TIME`].
     was_quick: bool,
@@ -48,8 +50,15 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, overlay: Overlay::default(), was_quick: true, sealed_in: None, reports: AwaitedReports::default() }
+    pub(crate) fn new(node: Arc<Node>, programs: Arc<dyn Programs>) -> Self {
+        Self {
+            node,
+            programs,
+            overlay: Overlay::default(),
+            was_quick: true,
+            sealed_in: None,
+            reports: AwaitedReports::default(),
+        }
     }
 
     /// The size of the entries that wait to be applied, as of the last round.
@@ -73,7 +82,8 @@ impl Proposer {
         if self.node.frontend.store.has_unapplied_flush() {
             return Err(batch);
         }
-        let counts_subscribers = |work: &Work| matches!(work, Work::Program(program) if program.counts_subscribers());
+        let counts_subscribers =
+            |work: &Work| matches!(work, Work::Program(program) if self.programs.counts_subscribers(&**program));
         if self.reports.are_missing(&self.node, term) && batch.requests().any(counts_subscribers) {
             return Err(batch);
         }

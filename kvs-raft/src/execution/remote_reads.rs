@@ -23,7 +23,7 @@ use crate::execution::submit::{decode, read_from_disk};
 use crate::node::Node;
 use crate::peers::{Reads, Response};
 use crate::requests::pending::Origin;
-use crate::requests::work::ReadProgram;
+use crate::requests::programs::Programs;
 use crate::storage::wire_result::WireResult;
 
 /// Enough results to keep a connection busy during one commit.
@@ -67,7 +67,7 @@ impl RemoteReads {
     }
 
     /// Begins to run the reads of a message.
-    pub(crate) fn serve(&mut self, reads: Reads, node: &Arc<Node>, read_program: &ReadProgram) {
+    pub(crate) fn serve(&mut self, reads: Reads, node: &Arc<Node>, programs: &Arc<dyn Programs>) {
         let mut completions = Vec::new();
         for texts in &reads.clients {
             let client = Arc::new(ClientReads { results: Arc::clone(&self.results), lane: Lane::default() });
@@ -76,7 +76,7 @@ impl RemoteReads {
                 self.next_number += 1;
             }
         }
-        spawn(run(reads, completions, Arc::clone(node), Arc::clone(read_program)));
+        spawn(run(reads, completions, Arc::clone(node), Arc::clone(programs)));
     }
 }
 
@@ -87,10 +87,10 @@ impl Drop for RemoteReads {
     }
 }
 
-async fn run(reads: Reads, completions: Vec<Completion>, node: Arc<Node>, read_program: ReadProgram) {
+async fn run(reads: Reads, completions: Vec<Completion>, node: Arc<Node>, programs: Arc<dyn Programs>) {
     let Reads { follower, term, clients } = reads;
     // A dropped completion makes the follower send its read again, by the way of the writes.
-    let Ok(requests) = decode(clients.into_iter().flatten().collect(), Arc::default(), read_program).await else {
+    let Ok(requests) = decode(clients.into_iter().flatten().collect(), Arc::default(), programs).await else {
         return;
     };
     read_from_disk(&node, requests.iter().flatten().collect()).await;

@@ -14,7 +14,8 @@ use crate::peers::Response;
 use crate::requests::attachments::Attachments;
 use crate::requests::outbox::Outbox;
 use crate::requests::pending::{Forwarding, Origin};
-use crate::requests::work::{self, ReadProgram};
+use crate::requests::programs::Programs;
+use crate::requests::work;
 use crate::storage::wire_result::WireResult;
 
 const NOT_LEADER: &str = "this member is not the leader";
@@ -67,13 +68,13 @@ pub(crate) async fn prepare(
     messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
     permit: &Permit,
-    read_program: &ReadProgram,
+    programs: &Arc<dyn Programs>,
 ) -> Vec<Result<Prepared, String>> {
     let mut prepared = Vec::with_capacity(messages.len());
     for texts in messages {
         let forwarded = Arc::clone(&node.forwarded);
         let want_receipts = texts.iter().map(|text| work::wants_receipt(text)).collect();
-        let requests = decode(texts, Arc::clone(&permit.attachments), Arc::clone(read_program))
+        let requests = decode(texts, Arc::clone(&permit.attachments), Arc::clone(programs))
             .await
             .map_err(|error| error.to_string());
         prepared.push(requests.map(|requests| Prepared { requests, want_receipts, forwarded }));
@@ -118,11 +119,11 @@ pub(crate) fn submit(
 pub(super) async fn decode(
     texts: Vec<Box<RawValue>>,
     attachments: Arc<Mutex<Attachments>>,
-    read_program: ReadProgram,
+    programs: Arc<dyn Programs>,
 ) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
     let is_slow = texts.iter().any(|text| work::is_slow_to_decode(text));
     let decode_all =
-        move || texts.iter().map(|text| work::decode(text, &mut attachments.locked(), &read_program)).collect();
+        move || texts.iter().map(|text| work::decode(text, &mut attachments.locked(), &*programs)).collect();
     if is_slow { platform::compute(decode_all).await } else { decode_all() }
 }
 

@@ -1,4 +1,4 @@
-//! Connects the feed of this member with the other members: tells the feed which keyspace notifications they want and which
+//! Connects this member with the other members: tells its clients and its feed which keyspace notifications they want and which
 //! prefixes they watch, and tells the leader that the feed has *listeners*, which are clients that block, subscribe, watch or track keys.
 
 use std::sync::Arc;
@@ -19,7 +19,9 @@ pub(crate) async fn collect(node: Arc<Node>) {
     loop {
         node.own.ticker.tick_or_signal(CHECK_INTERVAL, &node.own.subscriptions_changed).await;
         let reported = node.network.contacts().into_values().filter_map(|contact| contact.hello.subscriptions.clone());
-        node.frontend.store.feed.set_remote_subscriptions(reported.collect());
+        let (subscriptions, watched): (_, Vec<_>) = reported.map(|it| (it.subscriptions, it.watched)).unzip();
+        watched.iter().flatten().for_each(|prefix| node.frontend.store.feed.watches.renew(&prefix.0));
+        node.link.set_reports(subscriptions);
     }
 }
 

@@ -23,6 +23,7 @@ use crate::base::tasks::{Task, sleep};
 use crate::requests::attachments::Attachments;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
+use crate::requests::programs::Programs;
 use crate::requests::work;
 use crate::storage::types::Metrics;
 
@@ -32,6 +33,7 @@ pub(crate) struct Forwarder {
     network: Arc<Network>,
     frontend: Arc<Frontend>,
     metrics: Metrics,
+    programs: Arc<dyn Programs>,
     connection: Option<LeaderConnection>,
 }
 
@@ -52,8 +54,14 @@ impl Drop for LeaderConnection {
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Arc<LocalMember>, network: Arc<Network>, frontend: Arc<Frontend>, metrics: Metrics) -> Self {
-        Self { own, network, frontend, metrics, connection: None }
+    pub(crate) fn new(
+        own: Arc<LocalMember>,
+        network: Arc<Network>,
+        frontend: Arc<Frontend>,
+        metrics: Metrics,
+        programs: Arc<dyn Programs>,
+    ) -> Self {
+        Self { own, network, frontend, metrics, programs, connection: None }
     }
 
     /// Whether all forwarded batches have ended.
@@ -91,12 +99,12 @@ impl Forwarder {
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
         let follower = self.metrics.borrow_watched().id;
-        connection.reads.send(&mut batch, follower, self.frontend.store.local.term());
+        connection.reads.send(&mut batch, &*self.programs, follower, self.frontend.store.local.term());
         if batch.is_empty() {
             return Ok(());
         }
         batch.waive_receipts(&self.frontend.queue.open_reads);
-        let (line, count) = encode(&batch, &mut connection.attachments);
+        let (line, count) = encode(&batch, &*self.programs, &mut connection.attachments);
         self.frontend.queue.requeue_after(&mut batch, count);
         let sent = {
             let mut in_flight = connection.in_flight.locked();
@@ -152,7 +160,7 @@ impl Forwarder {
 
 /// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit). Returns their number
 /// too.
-fn encode(batch: &PendingBatch, sent: &mut Attachments) -> (Vec<u8>, usize) {
+fn encode(batch: &PendingBatch, programs: &dyn Programs, sent: &mut Attachments) -> (Vec<u8>, usize) {
     let mut line = br#"{"submit":["#.to_vec();
     let mut count = 0;
     for (work, waives_receipt) in batch.with_waivers() {
@@ -163,9 +171,9 @@ fn encode(batch: &PendingBatch, sent: &mut Attachments) -> (Vec<u8>, usize) {
             line.push(b',');
         }
         if waives_receipt {
-            work::encode_without_receipt(work, sent, &mut line);
+            work::encode_without_receipt(work, programs, sent, &mut line);
         } else {
-            work::encode(work, sent, &mut line);
+            work::encode(work, programs, sent, &mut line);
         }
         count += 1;
     }
@@ -177,13 +185,15 @@ fn encode(batch: &PendingBatch, sent: &mut Attachments) -> (Vec<u8>, usize) {
 mod tests {
     use futures::FutureExt as _;
     use kvs_engine::cache::Evict;
-    use kvs_engine::{Action, Completion, Expected, Operation, Outcome, Program, Work};
+    use kvs_engine::{Action, Completion, Expected, Operation, Program, Work};
+    use kvs_protocol::forwarded::{ClientContext, Hold};
+    use serde_json::value::RawValue;
 
     use super::*;
     use crate::base::platform::simulate;
     use crate::requests::pending::Origin;
     use crate::requests::queue::Queue;
-    use crate::simulation::bank::Script;
+    use crate::simulation::bank::{Script, Scripts};
 
     fn queue_of(requests: impl IntoIterator<Item = Work>) -> Queue {
         let queue = Queue::default();
@@ -192,7 +202,7 @@ mod tests {
     }
 
     fn encode(batch: &PendingBatch) -> (String, usize) {
-        let (line, count) = super::encode(batch, &mut Attachments::default());
+        let (line, count) = super::encode(batch, &OfClient, &mut Attachments::default());
         (String::from_utf8(line).unwrap(), count)
     }
 
@@ -219,48 +229,33 @@ mod tests {
         });
     }
 
-    /// An eviction that a client has sent, with an attachment and a stamp.
-    struct OfClient(Evict);
+    /// Gives an eviction the context of a client, and an attachment.
+    struct OfClient;
 
-    impl Program for OfClient {
-        fn keys(&self) -> Option<Vec<std::borrow::Cow<'_, [u8]>>> {
-            self.0.keys()
+    impl Programs for OfClient {
+        fn encode(&self, program: &dyn Program, attach: &mut dyn FnMut(&str, &[u8])) -> (Box<RawValue>, ClientContext) {
+            let (json, context) = Scripts.encode(program, attach);
+            if !(program as &dyn std::any::Any).is::<Evict>() {
+                return (json, context);
+            }
+            attach("name", b"text");
+            let hold = Some(Hold { id: 9, queues: vec![1], recognizes: false });
+            (json, ClientContext { client: Some(7), attempt: None, stamps: Some(vec![41]), hold })
         }
 
-        fn is_read_only(&self) -> bool {
+        fn decode(&self, _: &RawValue, _: ClientContext, _: crate::Attached) -> Result<Box<dyn Program>, String> {
+            unreachable!("these tests have no leader")
+        }
+
+        fn counts_subscribers(&self, _: &dyn Program) -> bool {
             false
-        }
-
-        fn client(&self) -> Option<u64> {
-            Some(7)
-        }
-
-        fn stamps(&self) -> Option<&[u64]> {
-            Some(&[41])
-        }
-
-        fn hold(&self) -> Option<&kvs_engine::Hold> {
-            Some(Box::leak(Box::new(kvs_engine::Hold { id: 9, queues: vec![1], recognizes: false })))
-        }
-
-        fn run(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
-            self.0.run(draft)
-        }
-
-        fn to_json(&self) -> Box<serde_json::value::RawValue> {
-            self.0.to_json()
-        }
-
-        fn to_detached_json(&self, detach: &mut dyn FnMut(&str, &[u8])) -> Box<serde_json::value::RawValue> {
-            detach("name", b"text");
-            self.to_json()
         }
     }
 
     #[test]
     fn the_leader_gets_an_attachment_once() {
         simulate(0, async {
-            let works = [(); 2].map(|()| Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()])))));
+            let works = [(); 2].map(|()| Work::Program(Box::new(Evict::all(vec![b"k".into()]))));
             let (line, _) = encode(&queue_of(works).next_batch().await.unwrap());
             let line = line.replace(r#","stamps":[41],"hold":{"id":9,"queues":[1]}"#, "");
             assert!(include_str!("../../tests/fixtures/messages-9.jsonl").starts_with(&line));
@@ -270,7 +265,7 @@ mod tests {
     #[test]
     fn the_leader_gets_the_client_stamps_and_holds() {
         simulate(0, async {
-            let work = Work::Program(Box::new(OfClient(Evict::all(vec![b"k".into()]))));
+            let work = Work::Program(Box::new(Evict::all(vec![b"k".into()])));
             let batch = queue_of([work]).next_batch().await.unwrap();
             assert!(include_str!("../../tests/fixtures/messages-12.jsonl").starts_with(&encode(&batch).0));
         });

@@ -6,12 +6,23 @@
 
 use std::collections::BTreeMap;
 
-use kvs_engine::feed::Subscriptions;
 use serde::{Deserialize, Serialize};
 
 use crate::base::group_id::GroupId;
 use crate::base::level::FIRST_LEVEL;
 use crate::storage::types::EntryId;
+use kvs_engine::text::Key;
+use kvs_protocol::link::Subscriptions;
+
+/// The events that the clients of a member want.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Interests {
+    #[serde(flatten)]
+    pub(crate) subscriptions: Subscriptions,
+    /// The prefixes of the running watches.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) watched: Vec<Key>,
+}
 
 /// The state that a member reports.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -52,7 +63,7 @@ pub(crate) struct Hello {
     pub(crate) receipts_term: Option<u64>,
     /// The keyspace notifications that the member's clients want; `None` if they want none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) subscriptions: Option<Subscriptions>,
+    pub(crate) subscriptions: Option<Interests>,
     /// Whether the member has found damage in its data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_damaged: bool,

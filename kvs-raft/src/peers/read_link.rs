@@ -23,6 +23,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
 use crate::requests::attachments::Attachments;
 use crate::requests::pending::{PendingBatch, SentBatch};
+use crate::requests::programs::Programs;
 use crate::requests::queue::Queue;
 use crate::requests::work;
 use crate::storage::wire_result::WireResult;
@@ -80,13 +81,13 @@ impl ReadLink {
 
     /// Takes the reads that can go this way out of a batch, and sends them as one [`Request::Read`](super::Request::Read).
     /// Read `term` from the vote of this member after the batch has left the queue.
-    pub(super) fn send(&self, batch: &mut PendingBatch, follower: u64, term: u64) {
+    pub(super) fn send(&self, batch: &mut PendingBatch, programs: &dyn Programs, follower: u64, term: u64) {
         let Some(sent) = &mut *self.sent.locked() else { return };
         let clients = batch.split_off_readers(&self.queue.open_reads);
         if clients.is_empty() {
             return;
         }
-        let line = encode(&clients, follower, term);
+        let line = encode(&clients, programs, follower, term);
         for (position, read) in clients.into_iter().flat_map(|client| client.into_singles().enumerate()) {
             let batch = self.queue.mark_sent(read, line.len());
             sent.pending.insert(sent.next_number, SentRead { batch, follows_previous: position > 0, result: None });
@@ -165,7 +166,7 @@ impl ReadLink {
     }
 }
 
-fn encode(clients: &[PendingBatch], follower: u64, term: u64) -> Vec<u8> {
+fn encode(clients: &[PendingBatch], programs: &dyn Programs, follower: u64, term: u64) -> Vec<u8> {
     let mut line = Vec::new();
     let mut attachments = Attachments::default();
     write!(line, r#"{{"read":{{"follower":{follower},"term":{term},"clients":["#).expect("a vector accepts all bytes");
@@ -175,7 +176,7 @@ fn encode(clients: &[PendingBatch], follower: u64, term: u64) -> Vec<u8> {
             if position > 0 {
                 line.push(b',');
             }
-            work::encode(read, &mut attachments, &mut line);
+            work::encode(read, programs, &mut attachments, &mut line);
         }
         line.push(b']');
     }
@@ -204,7 +205,7 @@ mod tests {
                 queue.push(Work::Operation(Operation::Get { key: b"k".into() }), Origin::Local, completion);
                 result
             });
-            link.send(&mut queue.next_batch().await.unwrap(), 1, 1);
+            link.send(&mut queue.next_batch().await.unwrap(), &crate::NoPrograms, 1, 1);
 
             let mut completed_by = |number| {
                 link.complete(vec![(number, WireResult::Missing)]).unwrap();

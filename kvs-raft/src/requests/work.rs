@@ -3,14 +3,14 @@
 
 use std::cell::Cell;
 use std::io;
-use std::sync::Arc;
 
 use kvs_engine::deadline::check_unlimited;
 use kvs_engine::feed::Feed;
 use kvs_engine::{
-    Admission, Attempt, Content, Counting, Draft, Error, Hold, KeyPage, KnownSource, KvStore, Limits, Listed, Paged,
-    Program, Result, Round, Watchers, Work, Writing,
+    Admission, Content, Counting, Draft, Error, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Result, Round,
+    Watchers, Work, Writing,
 };
+use kvs_protocol::forwarded::{Attempt, ClientContext, Hold};
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -19,31 +19,25 @@ use crate::base::keys;
 use crate::ownership::fence::Fence;
 use crate::panics;
 use crate::requests::attachments::{Attachment, Attachments};
+use crate::requests::programs::Programs;
 
 /// A longer program is read on another thread.
 const MAX_QUICK_PROGRAM_BYTES: usize = 64 * 1024;
 
-/// Reads a program that another member has forwarded: the inverse of [`Program::to_json`].
-pub type ReadProgram = Arc<dyn Fn(&RawValue) -> std::result::Result<Box<dyn Program>, String> + Send + Sync>;
-
-/// The form of a program among forwarded operations.
+/// The form of a program among forwarded operations, with the fields of its [`ClientContext`].
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Tagged<'a> {
     #[serde(borrow)]
     program: &'a RawValue,
-    /// See [`Program::client`].
     #[serde(skip_serializing_if = "Option::is_none")]
     client: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     attached: Vec<Attachment>,
-    /// See [`Program::attempt`].
     #[serde(skip_serializing_if = "Option::is_none")]
     attempt: Option<Attempt>,
-    /// See [`Program::stamps`].
     #[serde(skip_serializing_if = "Option::is_none")]
     stamps: Option<Vec<u64>>,
-    /// See [`Program::hold`].
     #[serde(skip_serializing_if = "Option::is_none")]
     hold: Option<Hold>,
 }
@@ -140,16 +134,14 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Content>>, L: Fn(u8) -> Result<Vec<V
 }
 
 /// Appends the JSON in which a member forwards the work to its leader.
-pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
+pub(crate) fn encode(work: &Work, programs: &dyn Programs, sent: &mut Attachments, to: &mut Vec<u8>) {
     let written = match work {
         Work::Operation(operation) => serde_json::to_writer(to, operation),
         Work::Program(program) => {
-            let client = program.client();
-            let attempt = program.attempt();
-            let stamps = program.stamps().map(<[u64]>::to_vec);
-            let hold = program.hold().cloned();
             let mut attached = Vec::new();
-            let program = &program.to_detached_json(&mut |name, text| attached.push(sent.send(name, text)));
+            let (program, context) =
+                programs.encode(&**program, &mut |name, text| attached.push(sent.send(name, text)));
+            let (program, ClientContext { client, attempt, stamps, hold }) = (&program, context);
             serde_json::to_writer(to, &Tagged { program, client, attached, attempt, stamps, hold })
         }
     };
@@ -157,9 +149,9 @@ pub(crate) fn encode(work: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
 }
 
 /// Like [`encode`], for a read that gets no receipt.
-pub(crate) fn encode_without_receipt(read: &Work, sent: &mut Attachments, to: &mut Vec<u8>) {
+pub(crate) fn encode_without_receipt(read: &Work, programs: &dyn Programs, sent: &mut Attachments, to: &mut Vec<u8>) {
     to.extend_from_slice(WITHOUT_RECEIPT.as_bytes());
-    encode(read, sent, to);
+    encode(read, programs, sent, to);
     to.push(b'}');
 }
 
@@ -190,7 +182,7 @@ pub(crate) fn is_slow_to_decode(text: &RawValue) -> bool {
 pub(crate) fn decode(
     text: &RawValue,
     received: &mut Attachments,
-    read_program: &ReadProgram,
+    programs: &dyn Programs,
 ) -> serde_json::Result<Result<Work>> {
     if !is_program(text) {
         return serde_json::from_str(unwrapped(text)).map(|operation| Ok(Work::Operation(operation)));
@@ -199,19 +191,7 @@ pub(crate) fn decode(
     let attached: Option<Vec<_>> = attached.into_iter().map(|attachment| received.receive(attachment)).collect();
     let attached = attached.ok_or_else(|| serde_json::Error::custom("an attachment is missing"))?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
-    let work = |mut program: Box<dyn Program>| {
-        client.into_iter().for_each(|client| program.set_client(client));
-        if let Some(attempt) = attempt {
-            program.set_attempt(attempt);
-        }
-        if let Some(stamps) = stamps {
-            program.set_stamps(stamps);
-        }
-        if let Some(hold) = hold {
-            program.set_hold(hold);
-        }
-        attached.into_iter().for_each(|(name, text)| program.attach(name, text));
-        Work::Program(program)
-    };
-    Ok(panics::catch(|| read_program(program)).and_then(|read| read.map(work).map_err(unreadable)))
+    let context = ClientContext { client, attempt, stamps, hold };
+    let read = panics::catch(|| programs.decode(program, context, attached));
+    Ok(read.and_then(|read| read.map(Work::Program).map_err(unreadable)))
 }

@@ -1,6 +1,7 @@
 //! The programs of the simulation, and clients that move amounts between accounts. The sum of the accounts is always
 //! zero, so a reader notices a transfer that is half done, or that has read an outdated balance.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
@@ -8,12 +9,14 @@ use std::time::Duration;
 use kvs_engine::collection::{List, Retire, Sweep, rename};
 use kvs_engine::flushes::Flush;
 use kvs_engine::{Draft, Error, FlushStep, Held, Outcome, Program, Result};
+use kvs_protocol::forwarded::ClientContext;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::chance::{random_below, wait_up_to};
 use super::servers::Servers;
 use crate::base::platform::spend;
+use crate::{Attached, Programs};
 
 pub(super) const ELEMENT_BYTES: u16 = 3_000;
 const ACCOUNTS: [&str; 3] = ["account a", "account b", "account c"];
@@ -57,12 +60,24 @@ pub(crate) enum Script {
     Flush(u64, String),
 }
 
-impl Script {
-    pub(crate) fn read(text: &RawValue) -> std::result::Result<Box<dyn Program>, String> {
-        if let Some(step) = FlushStep::from_json(text) {
+/// Forwards a [`Script`], and the engine's own programs.
+pub(crate) struct Scripts;
+
+impl Programs for Scripts {
+    fn encode(&self, program: &dyn Program, _: &mut dyn FnMut(&str, &[u8])) -> (Box<RawValue>, ClientContext) {
+        let script = (program as &dyn Any).downcast_ref::<Script>().map(|script| to_raw_value(script).unwrap());
+        (script.or_else(|| kvs_engine::own_programs::to_json(program)).unwrap(), ClientContext::default())
+    }
+
+    fn decode(&self, json: &RawValue, _: ClientContext, _: Attached) -> std::result::Result<Box<dyn Program>, String> {
+        if let Some(step) = FlushStep::from_json(json) {
             return Ok(Box::new(step));
         }
-        Ok(Box::new(serde_json::from_str::<Self>(text.get()).map_err(|error| error.to_string())?))
+        Ok(Box::new(serde_json::from_str::<Script>(json.get()).map_err(|error| error.to_string())?))
+    }
+
+    fn counts_subscribers(&self, program: &dyn Program) -> bool {
+        matches!((program as &dyn Any).downcast_ref(), Some(Script::Publish(_)))
     }
 }
 
@@ -138,10 +153,6 @@ impl Program for Script {
         matches!(self, Self::Sum | Self::Read(_) | Self::SlowRead(_) | Self::Publish(_))
     }
 
-    fn counts_subscribers(&self) -> bool {
-        matches!(self, Self::Publish(_))
-    }
-
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         let result = match self {
             Self::Transfer(from, to) => add(draft, ACCOUNTS[*from], -1).and_then(|_| add(draft, ACCOUNTS[*to], 1)),
@@ -172,10 +183,6 @@ impl Program for Script {
             Self::Flush(id, prefix) => flush(draft, *id, prefix),
         };
         result.map(Outcome::Number)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(self).unwrap()
     }
 }
 

@@ -7,9 +7,10 @@ use std::sync::{Arc, Mutex};
 use futures::future::{join, join_all};
 use kvs_engine::collection::List;
 use kvs_engine::database::{PAGES, TRASH};
-use kvs_engine::feed::{Cause, Event, Feed, Listener, Subscriptions};
+use kvs_engine::feed::{Cause, Event, Feed, Listener};
 use kvs_engine::head::has_journal;
 use kvs_engine::{Action, Backend as _, Draft, Error, Expected, Expiry, ExpiryCondition, Limits, Operation, Outcome};
+use kvs_protocol::link::{LocalClients, Subscriptions};
 
 use super::bank::{ELEMENT_BYTES, Script};
 use super::rounds::{applied, number};
@@ -37,11 +38,11 @@ impl Listener for Recorder {
     fn gap(&self) {
         self.0.locked().push("gap".to_owned());
     }
+}
 
+impl LocalClients for Recorder {
     fn subscriptions(&self) -> Subscriptions {
-        let mut report = Subscriptions::default();
-        report.notifications = Some((1, "KEA".to_owned()));
-        report
+        Subscriptions { notifications: Some((1, "KEA".to_owned())), ..Subscriptions::default() }
     }
 }
 
@@ -52,6 +53,7 @@ fn feed(servers: &Servers, machine: usize) -> Arc<Feed> {
 fn record(servers: &Servers, machine: usize) -> Arc<Recorder> {
     let recorder = Arc::new(Recorder::default());
     feed(servers, machine).listen(Arc::clone(&recorder) as _);
+    servers.node(machine).unwrap().link.set_clients(Arc::downgrade(&recorder) as _);
     recorder
 }
 
@@ -228,7 +230,7 @@ fn a_pop_that_finds_nothing_needs_no_entry_and_has_a_known_outcome() {
 fn members_learn_the_wanted_notifications_of_the_members_that_respond() {
     with_group(3, 1, async |servers, leader| {
         let [subscribed, other] = [1, 2].map(|number| (leader + number) % 3);
-        let reported = || [leader, other].map(|machine| feed(servers, machine).remote_subscriptions().to_vec());
+        let reported = || [leader, other].map(|machine| servers.node(machine).unwrap().link.reports().to_vec());
         let subscriptions = record(servers, subscribed).subscriptions();
         sleep(ms(600)).await;
         assert_eq!(reported(), [[subscriptions.clone()], [subscriptions]]);

@@ -120,7 +120,7 @@ fn a_write_restores_the_interval_of_the_checks_on_all_members() {
 fn a_question_makes_idle_members_probe_each_other() {
     with_idle_group(async |servers, leader| {
         let [asking, other] = [1, 2].map(|distance| (leader + distance) % 3);
-        let group = servers.node(asking).unwrap().frontend.store.feed.group().unwrap();
+        let group = servers.node(asking).unwrap().link.group().unwrap();
         group.ask_members(String::new(), Box::new(drop));
 
         for _ in 0..4 {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs_engine::cache::Evict;
-use kvs_engine::feed::{Event, Listener, Subscriptions};
+use kvs_engine::feed::{Event, Listener};
 use kvs_engine::{Operation, Work};
 use openraft::Instant as _;
 
@@ -69,10 +69,6 @@ impl Listener for BlockedClient {
     fn receive(&self, _: &[Event]) {}
 
     fn gap(&self) {}
-
-    fn subscriptions(&self) -> Subscriptions {
-        Subscriptions::default()
-    }
 }
 
 #[test]

@@ -135,7 +135,7 @@ impl Servers {
             let server = Server { process: Arc::clone(&process), node, first_store, stopped, unread: Arc::default() };
             let Server { node, stopped, .. } = server.clone();
             drop(spawn(async move {
-                run(node, listener, Arc::new(Script::read)).await;
+                run(node, listener, Arc::new(super::bank::Scripts)).await;
                 stopped.notify_one();
             }));
             Ok(server)

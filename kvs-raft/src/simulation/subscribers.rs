@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use kvs_engine::feed::{Boundary, Direction, Subject, SubscriptionChange};
 use openraft::Instant as _;
 use tokio::sync::oneshot;
 
@@ -14,6 +13,7 @@ use super::scenarios::{isolate, ms, with_group};
 use super::servers::Servers;
 use crate::base::platform::{self, Conditions};
 use crate::base::tasks::{Instant, sleep};
+use kvs_protocol::link::{Boundary, Direction, Subject, SubscriptionChange};
 
 const CHANNEL: &[u8] = b"channel";
 
@@ -21,7 +21,7 @@ async fn change(servers: &Servers, machine: usize, direction: Direction) -> Boun
     let (sender, boundary) = oneshot::channel();
     let done = Box::new(move |boundary| sender.send(boundary).unwrap());
     let change = SubscriptionChange { subjects: vec![Subject::Channel(CHANNEL.into())], direction, done: Some(done) };
-    servers.node(machine).unwrap().frontend.store.feed.group().unwrap().change_subscriptions(change);
+    servers.node(machine).unwrap().link.group().unwrap().change_subscriptions(change);
     boundary.await.unwrap()
 }
 
@@ -34,7 +34,7 @@ async fn subscribe_on_all(servers: &Servers) {
 async fn publish(servers: &Servers, machine: usize) -> usize {
     assert_eq!(servers.run(machine, Script::Publish(1)).await, number(0));
     let leader = servers.node(servers.leader().unwrap()).unwrap();
-    leader.frontend.store.feed.group().unwrap().subscribers().unwrap().of_channel(CHANNEL)
+    leader.link.group().unwrap().subscribers().unwrap().of_channel(CHANNEL)
 }
 
 #[test]

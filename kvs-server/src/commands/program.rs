@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::sync::mpsc;
 
-use kvs_engine::{Backend, Completion, Draft, Error, Outcome, Program, Result, Work};
-use serde_json::value::RawValue;
+use kvs_engine::{Backend, Completion, Draft, Error, Outcome, Program, Result, Run, Work};
 
 /// Returns the result of `read`, which may access only the stored `key`, or all keys if `key` is `None`.
 pub(super) fn read<T: Send + 'static>(
@@ -15,7 +14,8 @@ pub(super) fn read<T: Send + 'static>(
     let (value_sender, values) = mpsc::channel();
     let (outcome_sender, outcome) = mpsc::channel();
     let program = Read { key: key.map(<[u8]>::to_vec), read, values: value_sender };
-    store.enqueue(Work::Program(Box::new(program)), Completion::call(move |result| drop(outcome_sender.send(result))));
+    let completion = Completion::call(move |result| drop(outcome_sender.send(result)));
+    store.begin(Run::now(Work::Program(Box::new(program)), completion));
     store.kick();
 
     outcome.recv().map_err(|_| Error::Closed)??;
@@ -44,10 +44,5 @@ where
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         self.values.send((self.read)(draft)?).map_err(|_| Error::Closed)?;
         Ok(Outcome::Done)
-    }
-
-    /// A command opens no replicated store, so this program is never sent.
-    fn to_json(&self) -> Box<RawValue> {
-        RawValue::NULL.to_owned()
     }
 }

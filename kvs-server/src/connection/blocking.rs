@@ -12,7 +12,8 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use kvs_commands::{Command, Failure, Registration, Registrations, Request, Wait};
-use kvs_engine::{AttemptCause, Outcome};
+use kvs_engine::Outcome;
+use kvs_protocol::forwarded::AttemptCause;
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::clock;
@@ -41,7 +42,7 @@ pub(super) struct Blocking {
 pub(super) struct Miss {
     pub(super) request: PendingRequest,
     pub(super) wait: Wait,
-    /// See [`Wait::is_yield`].
+    /// See [`CommandResult::Blocked`](kvs_commands::CommandResult::Blocked).
     pub(super) is_yield: bool,
 }
 

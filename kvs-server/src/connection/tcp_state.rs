@@ -28,5 +28,5 @@ pub(super) fn unread_bytes(socket: &TcpStream) -> u64 {
 
 /// The output that was written, but that the client's machine has not acknowledged.
 pub(super) fn unacknowledged_bytes(socket: &TcpStream) -> u64 {
-    kvs_engine::unacknowledged_bytes(socket.as_fd())
+    kvs_protocol::send_queue::unacknowledged_bytes(socket.as_fd())
 }

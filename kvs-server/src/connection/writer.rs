@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use kvs_commands::holds::Receipt;
-use kvs_commands::{Format, Label, ReadCommand, Request, Value, Wait, to_outcome};
+use kvs_commands::{CommandResult, Format, Label, ReadCommand, Request, Value, to_outcome};
 use kvs_engine::{Error, Outcome};
 use kvs_protocol::watch::WatchLine;
 use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, Verb, WireError};
@@ -126,11 +126,18 @@ impl ResponseWriter {
                 continue;
             }
             if let ResponseFormat::Resp(format) = request.format {
-                if let Reply::Engine(Ok(outcome)) = &reply
-                    && let Some(wait) = Wait::of(outcome)
-                {
-                    return Some(Miss { request, wait, is_yield: Wait::is_yield(outcome) });
-                }
+                let encoded = |reply| Reply::Engine(Ok(CommandResult::Reply(reply).into()));
+                let (reply, receipt) = match reply {
+                    Reply::Engine(Ok(outcome)) if !format.is_plain() => match outcome.into() {
+                        CommandResult::Reply(reply) => (encoded(reply), None),
+                        CommandResult::Failed(failure) => (Reply::Failed(failure), None),
+                        CommandResult::Held { reply, queue, field } => {
+                            (encoded(reply), Some(Receipt::of(&queue, field)))
+                        }
+                        CommandResult::Blocked { wait, is_yield } => return Some(Miss { request, wait, is_yield }),
+                    },
+                    reply => (reply, None),
+                };
                 // A pop can run again only if no later request has passed it.
                 if let Some(deliveries) = self.deliveries.as_mut().filter(|_| request.number == pipeline.last_number())
                     && let Some(pop) = deliveries.retry(request.number, &reply)
@@ -142,7 +149,7 @@ impl ResponseWriter {
                 if format.is_subscription() && !reply.is_error() {
                     self.write_confirmations(pipeline, format);
                 }
-                self.finish_resp(&request, format, times, reply, now);
+                self.finish_resp(&request, format, times, reply, receipt, now);
                 continue;
             }
             match reply.into_body() {
@@ -198,15 +205,19 @@ impl ResponseWriter {
     }
 
     /// Writes a response in RESP, and records it in the metrics.
-    fn finish_resp(&mut self, request: &PendingRequest, format: Format, times: Times, mut reply: Reply, now: Instant) {
+    fn finish_resp(
+        &mut self,
+        request: &PendingRequest,
+        format: Format,
+        times: Times,
+        mut reply: Reply,
+        receipt: Option<Receipt>,
+        now: Instant,
+    ) {
         if let Reply::Monitor(monitor) = reply {
             self.monitor = Some(monitor.into_lines());
             reply = Reply::Engine(Ok(to_outcome(Ok(Value::Status("OK".into())), format.version())));
         }
-        let receipt = match (&self.deliveries, &mut reply) {
-            (Some(_), Reply::Engine(Ok(outcome))) => Receipt::split_off(outcome),
-            _ => None,
-        };
         let mut result = reply.into_resp(format);
         if let Some(deliveries) = self.deliveries.as_mut().filter(|_| !self.has_unknown_outcome) {
             deliveries.finish(request.number, receipt, &result);
@@ -260,7 +271,7 @@ impl ResponseWriter {
                 if result.as_ref().is_err_and(Error::is_fatal) {
                     self.client.shared.fatal_error.notify_one();
                 }
-                self.finish_resp(&request, format, times, Reply::Engine(result), now);
+                self.finish_resp(&request, format, times, Reply::Engine(result), None, now);
             }
         }
     }

@@ -19,6 +19,7 @@ use futures::task::AtomicWaker;
 use kvs_commands::Request;
 use kvs_engine::Kind;
 use kvs_engine::feed::Feed;
+use kvs_protocol::link::Link;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::bursts::{Burst, Seat};
@@ -38,6 +39,8 @@ pub(crate) struct Waiters {
     /// The number of waiters for streams. Without one, the changes of other keys take no lock.
     consumers: AtomicUsize,
     feed: Weak<Feed>,
+    /// `None` on a single server.
+    link: Option<Arc<Link>>,
     hasher: RandomState,
     /// See [`crowded_lines`](Self::crowded_lines).
     crowded: OnceLock<UnboundedSender<CrowdedLine>>,
@@ -121,8 +124,8 @@ pub(crate) struct Waiter {
 }
 
 impl Waiters {
-    pub(super) fn new(feed: Option<&Arc<Feed>>) -> Self {
-        Self { feed: feed.map(Arc::downgrade).unwrap_or_default(), ..Self::default() }
+    pub(super) fn new(feed: Option<&Arc<Feed>>, link: Option<Arc<Link>>) -> Self {
+        Self { feed: feed.map(Arc::downgrade).unwrap_or_default(), link, ..Self::default() }
     }
 
     /// Call this before a command's first try.
@@ -133,7 +136,7 @@ impl Waiters {
 
     /// How long a client that has yielded an element waits for the older waiter on another member.
     pub(crate) fn yield_time(&self) -> Duration {
-        let group = self.feed.upgrade().and_then(|feed| feed.group());
+        let group = self.link.as_ref().and_then(|link| link.group());
         YIELD_TIME + 2 * group.map(|group| group.round_trip()).unwrap_or_default()
     }
 
@@ -318,7 +321,7 @@ impl Waiter {
     }
 
     /// Records a try that has got no element. Returns whether the waiter keeps its turn, because it has
-    /// [yielded](kvs_commands::Wait::is_yield) an element that is due to it next. Otherwise, nothing is left for it or
+    /// [yielded](kvs_commands::CommandResult::Blocked) an element that is due to it next. Otherwise, nothing is left for it or
     /// for the next waiter.
     pub(crate) fn end_try(&mut self, has_yielded: bool) -> bool {
         let mut turn = self.signal.turn();
@@ -387,7 +390,7 @@ mod tests {
     fn the_feed_expects_a_client_before_its_first_try() {
         let (feed, (sender, expected)) = (Arc::<Feed>::default(), std::sync::mpsc::channel());
         feed.when_client_is_expected(move || sender.send(()).unwrap());
-        Waiters::new(Some(&feed)).ticket();
+        Waiters::new(Some(&feed), None).ticket();
         assert_eq!(expected.try_recv(), Ok(()));
     }
 

@@ -6,15 +6,17 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_engine::Program;
 use kvs_engine::{Backend as _, Completion, KvsEngine as _, Observer, Operation, Options};
-use kvs_raft::{Group, ReadProgram, ReplicatedStore};
+use kvs_protocol::forwarded::ClientContext;
+use kvs_raft::{Attached, Group, Programs, ReplicatedStore};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::group::{Members, retry, wait_for};
 
 /// Opens the only member of a group, without a secret.
 fn open(members: &Members, options: Options) -> ReplicatedStore {
-    let read_program: ReadProgram = Arc::new(|_| panic!("a planted bug"));
     let own = members.addresses[0].clone();
     let group =
         Group { members: vec![own.clone()], own, secrets: Vec::new(), checks_clients: false, reset_steps: Vec::new() };
@@ -25,7 +27,7 @@ fn open(members: &Members, options: Options) -> ReplicatedStore {
         group,
         round_trip,
         None,
-        read_program,
+        Arc::new(Panicking),
         Default::default(),
     )
     .unwrap();
@@ -39,6 +41,22 @@ fn call(members: &Members, request: &Value) -> Value {
     let hello = json!({"hello": {"version": 1, "level": u32::MAX}});
     writeln!(stream, "{hello}\n{request}").unwrap();
     serde_json::from_str(&BufReader::new(stream).lines().nth(1).unwrap().unwrap()).unwrap()
+}
+
+struct Panicking;
+
+impl Programs for Panicking {
+    fn encode(&self, _: &dyn Program, _: &mut dyn FnMut(&str, &[u8])) -> (Box<RawValue>, ClientContext) {
+        unreachable!("the only member forwards nothing")
+    }
+
+    fn decode(&self, _: &RawValue, _: ClientContext, _: Attached) -> Result<Box<dyn Program>, String> {
+        panic!("a planted bug")
+    }
+
+    fn counts_subscribers(&self, _: &dyn Program) -> bool {
+        false
+    }
 }
 
 #[test]

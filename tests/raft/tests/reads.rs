@@ -78,7 +78,7 @@ fn a_direct_read_does_not_show_a_key_of_another_shard() {
         reset_steps: Vec::new(),
     };
     let shard = ShardSettings { number: 1, secrets, wanted: None };
-    let refuse = Arc::new(|_: &_| Err(String::new()));
+    let refuse = Arc::new(kvs_raft::NoPrograms);
     let round_trip = Duration::from_millis(50);
     let store =
         ReplicatedStore::open_shard(&members.data(0), Options::default(), group, round_trip, None, refuse, shard)

@@ -5,7 +5,6 @@ use std::sync::mpsc;
 
 use kvs_engine::flushes::Flush;
 use kvs_engine::{Backend, Completion, Draft, Outcome, Program, Result, Run, Work};
-use serde_json::value::{RawValue, to_raw_value};
 
 /// Each call returns when its result is durable.
 pub trait FlushCalls: Backend {
@@ -49,9 +48,5 @@ impl Program for BeginFlush {
             return Ok(Outcome::Stored(false));
         }
         draft.begin_flush(self.0.clone()).map(|_| Outcome::Stored(true))
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        to_raw_value(&self.0).unwrap()
     }
 }

@@ -74,7 +74,8 @@ impl Watches {
     }
 
     /// The prefixes of this server's running watches.
-    pub(super) fn running(&self) -> Vec<Vec<u8>> {
+    #[must_use]
+    pub fn running(&self) -> Vec<Vec<u8>> {
         self.0.locked().iter().filter(|(_, it)| it.running > 0).map(|(prefix, _)| prefix.to_vec()).collect()
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::feed::{Cause, Event, Listener, Subscriptions};
+use kvs_engine::feed::{Cause, Event, Listener};
 use kvs_engine::{Backend as _, Error, Held, Kind, KvsEngine, Measure, Mutation, Outcome};
 use kvs_testing::EngineCalls as _;
 
@@ -20,10 +20,6 @@ impl Listener for Recorder {
 
     fn gap(&self) {
         unreachable!("only a member of a group skips events");
-    }
-
-    fn subscriptions(&self) -> Subscriptions {
-        Subscriptions::default()
     }
 }
 

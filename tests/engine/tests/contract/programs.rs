@@ -13,7 +13,6 @@ use kvs_engine::{
     Program, Result, Run, Work,
 };
 use kvs_testing::EngineCalls as _;
-use serde_json::value::RawValue;
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{get, set};
@@ -40,10 +39,6 @@ impl<F: Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static> Program f
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
         (self.code)(draft)
-    }
-
-    fn to_json(&self) -> Box<RawValue> {
-        unreachable!("only a replicated store sends programs")
     }
 }
 
