@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvs_engine::{KvsEngine as _, Outcome, Program as _};
+use kvs_engine::{KvsEngine as _, Outcome};
 use kvs_protocol::resp::Words;
 use kvs_protocol::{Action, Expiry, Verb};
 

@@ -19,6 +19,7 @@ pub(crate) mod programs;
 mod scan;
 mod updates;
 mod values;
+mod write_rules;
 
 /// Declares a test module for one engine. The module runs each generic test function with that engine's fixture.
 macro_rules! tests {
@@ -76,6 +77,10 @@ macro_rules! every_engine {
                 programs_with_undeclared_keys_preserve_the_total,
                 panic_in_a_program_changes_nothing_and_releases_its_keys,
                 program_over_the_batch_limit_changes_nothing;
+            write_rules:
+                each_kind_of_write_counts_and_ends_a_watch,
+                an_expiry_is_not_counted,
+                a_refused_write_is_not_counted_and_ends_no_watch;
             databases:
                 each_database_counts_and_scans_its_own_keys,
                 key_limit_is_the_same_in_every_database;
