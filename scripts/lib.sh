@@ -253,3 +253,9 @@ step() {
 
 # Exits with an error if a step failed with keep_going=yes.
 settle() { [ "$failed" = 0 ] || exit 1; }
+
+# Sets the array `membership` to the flags that make a server a member of a group. The group keeps the default timers.
+# shellcheck disable=SC2034 # the callers read it
+as_member() { # own replication address, those of all members with commas
+  membership=(--replication-self "$1" --replication-members "$2")
+}

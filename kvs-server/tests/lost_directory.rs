@@ -105,8 +105,8 @@ fn a_server_on_loopback_or_without_a_place_to_remember_starts_empty() {
 #[test]
 fn a_group_that_has_lost_all_directories_refuses_each_start() {
     let machine = Machine(tempdir().unwrap());
-    let peer = kvs_testing::free_address().to_string();
-    let member = || machine.service(&["--replication-members", &peer, "--replication-self", &peer]);
+    let flags = kvs_testing::Group::of(1).flags(0);
+    let member = || machine.service(&Vec::from_iter(flags.iter().map(String::as_str)));
 
     // A single server without keys may become a group.
     Process::spawn(&mut machine.service(&[])).stop();

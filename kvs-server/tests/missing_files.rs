@@ -172,8 +172,8 @@ fn a_store_that_has_had_data_refuses_an_empty_directory_each_time() {
 
 #[test]
 fn no_kind_of_write_goes_into_removed_files_and_reads_go_on() {
-    let peer = kvs_testing::free_address().to_string();
-    let member = ["--replication-members", &peer, "--replication-self", &peer];
+    let member = kvs_testing::Group::of(1).flags(0);
+    let member = Vec::from_iter(member.iter().map(String::as_str));
     for (flags, removed) in
         [(&[][..], "00000001.log"), (&["--engine", "sled"], "db"), (&member, "raft/log/00000001.log")]
     {

@@ -1,18 +1,18 @@
 """Measures the memory for a million keys, on three members and on one server.
 
-    member_memory.py SERVER DIRECTORY    scripts/bench-replication runs it
+    member_memory.py PROGRAMS DIRECTORY    scripts/bench-replication runs it
 """
 
 import json
 import socket
 import subprocess
-import sys
 import time
 import urllib.request
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-SERVER, DIRECTORY = sys.argv[1:]
+from stores import DIRECTORY, SERVER, server_flags
+
 MEMBERS = (1, 2, 3)
 KEYS = 1_000_000
 PIPELINE = 500
@@ -20,12 +20,8 @@ TIMEOUT_S = 30
 
 
 def start(number: int, is_member: bool = True) -> subprocess.Popen:
-    command = [SERVER, "--addr", f"127.0.0.1:430{number}", "--admin-addr", f"127.0.0.1:630{number}"]
-    command += ["--data-dir", f"{DIRECTORY}/{number}"]
-    if is_member:
-        command += ["--replication-members", ",".join(f"127.0.0.1:530{member}" for member in MEMBERS)]
-        command += ["--replication-self", f"127.0.0.1:530{number}"]
-    return subprocess.Popen(command, stderr=subprocess.DEVNULL)
+    flags = server_flags(number - 1, len(MEMBERS) if is_member else 0)
+    return subprocess.Popen([SERVER, f"--data-dir={DIRECTORY}/{number}", *flags], stderr=subprocess.DEVNULL)
 
 
 @contextmanager

@@ -15,12 +15,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from stores import CLIENT, DIRECTORY, SERVER, leads, memory_limit, request, running, status, wait_for
+from stores import CLIENT, DIRECTORY, SERVER, leads, memory_limit, request, running, server_flags, status, wait_for
 
 EMULATOR, SESSIONS = Path(sys.argv[3]).resolve(), int(sys.argv[4])
 MOUNT_SCRIPT = Path(__file__).resolve().parent / "src/server/slow_disk.sh"
 MEMBERS = range(3)
-PEERS = [f"127.0.0.1:{5301 + member}" for member in MEMBERS]
 VALUE, PIPELINE = "v" * 800, 1000
 # A member needs this much memory, however small its store is.
 MIN_MEMORY_BYTES = 100_000_000
@@ -64,8 +63,7 @@ class Group:
         self.memory_bytes = 4 << 30
 
     def start(self, member: int) -> None:
-        flags = [f"--addr=127.0.0.1:{4301 + member}", f"--admin-addr=127.0.0.1:{6301 + member}"]
-        flags += [f"--replication-members={','.join(PEERS)}", f"--replication-self={PEERS[member]}"]
+        flags = server_flags(member, len(MEMBERS))
         limited = self.processes[member].enter_context(memory_limit(f"member-{member}", self.memory_bytes))
         self.processes[member].enter_context(running(*limited, SERVER, f"--data-dir={self.data[member]}", *flags))
 

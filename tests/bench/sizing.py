@@ -18,7 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 
-from stores import CLIENT, DIRECTORY, SERVER, leads, memory_limit, request, running, status, wait_for, wait_until_archived
+from stores import CLIENT, DIRECTORY, SERVER, leads, memory_limit, request, running, server_flags, status, wait_for, wait_until_archived
 
 SESSIONS = int(sys.argv[3])
 ACTIVE_SESSIONS = SESSIONS // 10
@@ -31,7 +31,6 @@ CONNECTIONS = 60
 PIPELINE = 1000
 
 MEMBERS = range(3)
-PEERS = [f"127.0.0.1:{5301 + member}" for member in MEMBERS]
 SIDEKIQ = Path(__file__).resolve().parent / "queues/sidekiq_jobs.rb"
 # Both have 800 bytes, of which 80 are quotation marks.
 SESSION = JOB = json.dumps({f"field-{number:02}": "v" * 24 for number in range(20)})
@@ -62,8 +61,7 @@ class Member:
     """A running member, with the peaks of its memory and disk space."""
 
     def __init__(self, stack: ExitStack, number: int, data: Path) -> None:
-        flags = [f"--addr=127.0.0.1:{4301 + number}", f"--admin-addr=127.0.0.1:{6301 + number}", f"--data-dir={data}"]
-        flags += [f"--replication-members={','.join(PEERS)}", f"--replication-self={PEERS[number]}"]
+        flags = [f"--data-dir={data}", *server_flags(number, len(MEMBERS))]
         limited = stack.enter_context(memory_limit(f"member-{number}", MEMORY_BYTES))
         self.pid = stack.enter_context(running(*limited, SERVER, *flags)).pid
         self.data = data

@@ -70,16 +70,22 @@ def running(*command, stdin=None, stdout=subprocess.DEVNULL) -> Iterator[subproc
             process.kill()
 
 
+def server_flags(number: int, members: int) -> list[str]:
+    """The addresses of a server, and its place in a group of `members`. With 0 members, it is a single server."""
+    flags = [f"--addr=127.0.0.1:{4301 + number}", f"--admin-addr=127.0.0.1:{6301 + number}"]
+    if peers := [f"127.0.0.1:{5301 + member}" for member in range(members)]:
+        flags += [f"--replication-members={','.join(peers)}", f"--replication-self={peers[number]}"]
+    return flags
+
+
 @contextmanager
 def store(members: int, is_archived: bool) -> Iterator[tuple[str, Path]]:
     """Runs a new store. Yields the address of its leader, and its directory."""
     with ExitStack() as stack:
         here = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=DIRECTORY)))
-        peers, servers = [f"127.0.0.1:{5301 + member}" for member in range(members)], range(max(members, 1))
+        servers = range(max(members, 1))
         for member in servers:
-            flags = [f"--addr=127.0.0.1:{4301 + member}", f"--admin-addr=127.0.0.1:{6301 + member}"]
-            if members:
-                flags += [f"--replication-members={','.join(peers)}", f"--replication-self={peers[member]}"]
+            flags = server_flags(member, members)
             stack.enter_context(running(SERVER, f"--data-dir={here / str(member)}", *flags))
         leader = wait_for("a leader", lambda: [f"127.0.0.1:{4301 + member}" for member in servers if leads(member)])[0]
         if is_archived:

@@ -26,6 +26,11 @@ def free_ports(count):
         return [stack.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
 
 
+def member_flags(own, peers):
+    """The flags that make a server a member of the group with these replication addresses."""
+    return ["--replication-self", own, "--replication-members", ",".join(peers)]
+
+
 def eventually(what, check):
     """The first true result of `check`, within two minutes."""
     deadline, last = time.monotonic() + 120, None
@@ -87,7 +92,7 @@ class Store:
         self.silent_member = None
         for port in self.peers.keys() - self.members.keys():
             flags = ["--addr", f"{HOST}:{port}", "--data-dir", port, "--auth-tokens", self.token_file]
-            flags += ["--replication-self", self.peers[port], "--replication-members", ",".join(self.peers.values())]
+            flags += member_flags(self.peers[port], self.peers.values())
             flags += ["--replication-secret-file", self.secret_file]
             self.members[port] = self.programs.start(f"member-{port}", self.server, *flags)
         eventually("all members serve", lambda: all(map(self.serves, self.peers)))

@@ -16,6 +16,7 @@ import threading
 import time
 
 import redis
+from group import member_flags
 
 SERVER, CLIENT = (str(pathlib.Path(sys.argv[1], name).resolve()) for name in ("kvs-server", "kvs-client"))
 WORKER = pathlib.Path(__file__).resolve().parent.parent / "node" / "hand_over_worker.js"
@@ -38,7 +39,7 @@ def start(*words, stdout=subprocess.DEVNULL):
 
 def serve(name):
     port, peer = free_port(), f"127.0.0.1:{free_port()}"
-    start(SERVER, "--addr", f"127.0.0.1:{port}", "--data-dir", name, "--replication-members", peer, "--replication-self", peer)
+    start(SERVER, "--addr", f"127.0.0.1:{port}", "--data-dir", name, *member_flags(peer, [peer]))
     until(f"{name} serves", lambda: start(CLIENT, "--addr", f"127.0.0.1:{port}", "count").wait() == 0)
     return port
 
