@@ -66,6 +66,9 @@ jobs:
         with:
           path: ~/.cache/aryavarth-kvs
           key: ${{ steps.cache.outputs.cache-primary-key }}
+      - name: Show the time of each step
+        if: ${{ !cancelled() }}
+        run: tests/bin/step-times >>"$GITHUB_STEP_SUMMARY"
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

@@ -25,6 +25,9 @@ jobs:
         with:
           save-if: ${{ github.ref == 'refs/heads/main' }}
       - run: make test
+      - name: Show the time of each step
+        if: ${{ !cancelled() }}
+        run: tests/bin/step-times >>"$GITHUB_STEP_SUMMARY"
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

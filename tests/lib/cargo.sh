@@ -61,7 +61,7 @@ save_dependencies() {
   rm -rf "$(dirname "$dependencies")"
   mkdir -p "$(dirname "$dependencies")"
   shopt -s nullglob
-  tar --create --format posix --file "$dependencies.new" --exclude '*kvs[-_]*' target/{,shuttle/}debug/build/*
+  tar --create --format posix --file "$dependencies.new" --exclude '*kvs[-_]*' target/{,shuttle/,fuzz/}debug/build/*
   mv "$dependencies.new" "$dependencies"
 }
 
