@@ -80,7 +80,7 @@ pub enum Command {
     ///
     /// If the output goes to a new file, only the file's owner can read it.
     #[command(
-        after_help = "Examples:\n  kvs-server dump --data-dir kvs > all.jsonl\n  kvs-server dump --prefix user/ | kvs-client import -\n  kvs-server dump --data-dir /backups/monday --format rdb --target valkey > dump.rdb"
+        after_help = "Examples:\n  kvs-server dump --data-dir kvs --prefix user/ | kvs-client import -\n  kvs-server dump --data-dir /backups/monday --format rdb --target valkey > dump.rdb"
     )]
     Dump(inspect::Dump),
     /// Print keys as JSON lines, in no particular order

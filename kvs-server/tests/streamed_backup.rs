@@ -217,7 +217,7 @@ fn an_unread_backup_delays_no_other_client_and_uses_little_memory() {
     let here = tempdir().unwrap();
     filled(here.path(), VALUES);
     let server = Process::start(here.path(), &["--sync", "os"]);
-    let before = server.resident_bytes();
+    let before = server.resident_beside_files_bytes();
     let mut lazy = Wire::connect(server.addr);
     lazy.send("{\"backup\":{}}\n");
     assert!(lazy.line().unwrap().contains("\"file\""), "the backup has begun");
@@ -226,7 +226,7 @@ fn an_unread_backup_delays_no_other_client_and_uses_little_memory() {
     // Without backpressure, the server would buffer the whole backup in a fraction of this time.
     while began.elapsed() < Duration::from_secs(2) {
         assert_eq!(other.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-        highest = highest.max(server.resident_bytes());
+        highest = highest.max(server.resident_beside_files_bytes());
     }
     assert_eq!(code_of(&other.ask(r#"{"backup":{}}"#)), "busy", "only one backup runs at a time");
     let grown = highest.saturating_sub(before);

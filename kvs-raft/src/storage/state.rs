@@ -424,8 +424,10 @@ impl State {
     /// Publishes the events and the position of an entry that the store contains.
     fn report(&mut self, entry: &Entry, written: Written) -> io::Result<Results> {
         let Written { position: position @ Position { term, index, .. }, results, events, is_raw } = written;
+        // openraft's own tests apply blank entries and memberships with gaps.
         debug_assert!(
-            self.meta.last_log_id.is_none_or(|last| last.index + 1 == entry.log_id.index),
+            !matches!(entry.payload, EntryPayload::Normal(_))
+                || self.meta.last_log_id.is_none_or(|last| last.index + 1 == entry.log_id.index),
             "no entry is skipped"
         );
         self.pass(entry);
