@@ -6,8 +6,8 @@
 //! | [count](super::write_counts) the writes of each database | exports |
 //! | note the write in the running [listings](super::listings) | `KEYS` |
 //!
-//! Each function of an engine that changes keys takes a [`Permit`], and [commits](WriteRules::commit) it after its
-//! success. Only this module creates permits, so a route that skips the rules does not compile.
+//! The functions with which an engine stores changes take a [`Permit`], and [commit](WriteRules::commit) it after their
+//! success. Only this module creates permits, so a route that calls them without the rules does not compile.
 //!
 //! Invariants:
 //! * a permit is committed before the keys of its write are unlocked;
