@@ -1,5 +1,4 @@
 //! Tests that an import fails for an export or a dump that lacks lines, and only for those.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::fs;
 use std::io::Read as _;

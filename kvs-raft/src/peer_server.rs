@@ -34,7 +34,7 @@ use crate::base::tasks::{sleep, spawn, timeout};
 use crate::clients::{counting, questions};
 use crate::execution::remote_reads::RemoteReads;
 use crate::execution::remote_scan;
-use crate::execution::submit::{Permit, prepare, submit};
+use crate::execution::submit::{Grant, prepare, submit};
 use crate::group::copied;
 use crate::group::election::may_vote_for;
 use crate::node::Node;
@@ -80,7 +80,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, programs: Ar
 async fn serve(stream: Stream, node: &Arc<Node>, programs: &Arc<dyn Programs>) -> io::Result<()> {
     let (stream, peer) = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
-    let ((mut reader, mut writer), mut line, mut permit) = (halves(stream), Vec::new(), Permit::default());
+    let ((mut reader, mut writer), mut line, mut grant) = (halves(stream), Vec::new(), Grant::default());
     let (sender, mut responses) = mpsc::channel::<Responses>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         while let Some(mut parts) = responses.recv().await {
@@ -115,9 +115,9 @@ async fn serve(stream: Stream, node: &Arc<Node>, programs: &Arc<dyn Programs>) -
             Request::Hello { version: VERSION, level, lead, forwarder, receipts } => {
                 sender_level = level;
                 if let Some(sender) = forwarder {
-                    permit = Permit::new(node, sender, receipts);
+                    grant = Grant::new(node, sender, receipts);
                 }
-                hello(lead.as_ref(), receipts.and(permit.term()), node)
+                hello(lead.as_ref(), receipts.and(grant.term()), node)
             }
             Request::Hello { version, .. } => {
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
@@ -171,8 +171,8 @@ async fn serve(stream: Stream, node: &Arc<Node>, programs: &Arc<dyn Programs>) -
             Request::Submit(texts) => {
                 let mut messages = vec![texts];
                 ahead = add_arrived(&mut reader, &mut line, &mut messages);
-                for message in prepare(messages, node, &permit, programs).await {
-                    let submitted = message.and_then(|message| submit(message, node, &mut permit));
+                for message in prepare(messages, node, &grant, programs).await {
+                    let submitted = message.and_then(|message| submit(message, node, &mut grant));
                     let is_refused = submitted.is_err();
                     let response = submitted.map_or_else(refuse, |response| Box::pin(response));
                     // After a refusal, stop serving this connection. The other member resends this batch and all

@@ -23,15 +23,15 @@ const NOT_LEADER: &str = "this member is not the leader";
 /// Decides until when a connection may forward requests. Its sender may give up on requests that are still unread, and
 /// send later ones by another way. The unread ones must then never run, or they would overwrite the later ones.
 #[derive(Default)]
-pub(crate) struct Permit {
+pub(crate) struct Grant {
     /// The only term in which the connection may forward.
     term: Option<u64>,
     outbox: Arc<Outbox>,
     attachments: Arc<Mutex<Attachments>>,
 }
 
-impl Permit {
-    /// Ends the permit of the earlier connection of `sender`. `receipts` is the id of the new connection.
+impl Grant {
+    /// Ends the grant of the earlier connection of `sender`. `receipts` is the id of the new connection.
     pub(crate) fn new(node: &Node, sender: u64, receipts: Option<u64>) -> Self {
         let outbox = Arc::new(Outbox::new(receipts));
         let mut forwarders = node.forwarders.locked();
@@ -67,14 +67,14 @@ pub(crate) struct Prepared {
 pub(crate) async fn prepare(
     messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
-    permit: &Permit,
+    grant: &Grant,
     programs: &Arc<dyn Programs>,
 ) -> Vec<Result<Prepared, String>> {
     let mut prepared = Vec::with_capacity(messages.len());
     for texts in messages {
         let forwarded = Arc::clone(&node.forwarded);
         let want_receipts = texts.iter().map(|text| work::wants_receipt(text)).collect();
-        let requests = decode(texts, Arc::clone(&permit.attachments), Arc::clone(programs))
+        let requests = decode(texts, Arc::clone(&grant.attachments), Arc::clone(programs))
             .await
             .map_err(|error| error.to_string());
         prepared.push(requests.map(|requests| Prepared { requests, want_receipts, forwarded }));
@@ -89,20 +89,20 @@ pub(crate) async fn prepare(
 pub(crate) fn submit(
     Prepared { requests, want_receipts, forwarded }: Prepared,
     node: &Node,
-    permit: &mut Permit,
+    grant: &mut Grant,
 ) -> Result<impl Stream<Item = Response> + use<>, String> {
     let forwarding = match node.leader() {
-        Leader::Local { term } if permit.is_valid(term) && node.frontend.is_open() => {
-            Arc::new(Forwarding { term, outbox: Arc::clone(&permit.outbox), is_too_late: AtomicBool::new(false) })
+        Leader::Local { term } if grant.is_valid(term) && node.frontend.is_open() => {
+            Arc::new(Forwarding { term, outbox: Arc::clone(&grant.outbox), is_too_late: AtomicBool::new(false) })
         }
         _ => return Err(NOT_LEADER.to_owned()),
     };
     let are_harmless: Vec<bool> =
         requests.iter().map(|work| work.as_ref().ok().is_none_or(Work::is_read_only)).collect();
     for (work, wants_receipt) in requests.into_iter().zip(want_receipts) {
-        let number = permit.outbox.add();
-        let ticket = permit.outbox.ticket(number).filter(|_| wants_receipt);
-        let completion = Completion::new(Arc::clone(&permit.outbox) as Arc<dyn Complete>, number);
+        let number = grant.outbox.add();
+        let ticket = grant.outbox.ticket(number).filter(|_| wants_receipt);
+        let completion = Completion::new(Arc::clone(&grant.outbox) as Arc<dyn Complete>, number);
         match work {
             Ok(work) => {
                 node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding), ticket), completion, false)
