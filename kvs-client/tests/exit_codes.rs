@@ -97,7 +97,7 @@ fn a_closed_pipe_is_a_success_only_for_a_command_that_just_prints() {
     let ((server, _data_dir), (other, _other_dir)) = (support::server(), support::server());
     server.succeed("batch set a 1 set b 2");
     let verify = format!("import --verify --from-redis {}", other.addr);
-    for (line, code) in [("scan", 0), ("export", 0), ("exists nobody", 7), (&verify, 7), ("rm a b -o json", 7)] {
+    for (line, code) in [("scan", 0), ("export", 7), ("exists nobody", 7), (&verify, 7), ("rm a b -o json", 7)] {
         let (_, closed) = std::io::pipe().unwrap();
         check(code, "", server.client(line.split(' ')).stdout(closed));
     }

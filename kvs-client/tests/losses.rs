@@ -234,6 +234,16 @@ fn a_comparison_fails_for_the_store_itself_and_for_a_missing_function() {
 }
 
 #[test]
+fn an_export_into_the_store_itself_is_refused() {
+    let (store, _directory) = server();
+    run_commands(store.addr, "RPUSH jobs a");
+    for flags in ["", "--accept-loss writes --keep-extra", "--follow --accept-loss unchecked"] {
+        let export = format!("export --to-redis {} {flags}", store.addr);
+        store.run(export.split_whitespace()).assert_fails_naming(1, &["the store itself"]);
+    }
+}
+
+#[test]
 fn an_address_with_one_database_needs_the_choice_of_the_stores() {
     let ((source, _source_directory), (target, _directory)) = (server(), server());
     run_commands(source.addr, "SET a 1\nSELECT 2\nSET a 1\nSELECT 5\nSET a 1");

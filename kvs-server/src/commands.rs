@@ -113,7 +113,7 @@ impl Command {
     /// Whether the output is the whole result, so that its reader may leave early, as `head` does.
     #[must_use]
     pub const fn only_prints(&self) -> bool {
-        matches!(self, Self::Dump(_) | Self::Scan(_) | Self::Stats(_) | Self::Config(_))
+        matches!(self, Self::Scan(_) | Self::Stats(_) | Self::Config(_))
     }
 
     /// Runs the command and writes the result to `out`.

@@ -188,7 +188,7 @@ impl ServerError {
         }
     }
 
-    /// Whether the error only means that the reader of the output has exited, as after `kvs-server dump | head`.
+    /// Whether the error only means that the reader of the output has exited, as after `kvs-server scan | head`.
     #[must_use]
     pub fn is_broken_pipe(&self) -> bool {
         let kind = match self {

@@ -595,13 +595,13 @@ fn a_batch_from_standard_input_is_atomic() {
     assert!(lines(&succeed(here.path(), &["dump"])) == dump, "nothing was changed");
 }
 
-/// A pipe closes early in a command such as `kvs-server dump | head -1`.
+/// A pipe closes early in a command such as `kvs-server scan | head -1`.
 #[test]
 fn a_closed_output_pipe_is_not_an_error() {
     let here = with_store();
     let mut child = command()
         .current_dir(here.path())
-        .arg("dump")
+        .arg("scan")
         .stdout(std::process::Stdio::piped())
         .stderr(std::process::Stdio::piped())
         .spawn()
@@ -609,6 +609,13 @@ fn a_closed_output_pipe_is_not_an_error() {
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
+#[test]
+fn a_dump_into_a_closed_pipe_is_not_whole() {
+    let (_, closed) = std::io::pipe().unwrap();
+    let ended = command().current_dir(with_store().path()).arg("dump").stdout(closed).output().unwrap();
+    assert_eq!(ended.status.code(), Some(74), "{ended:?}");
 }
 
 #[test]

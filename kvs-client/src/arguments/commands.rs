@@ -126,7 +126,7 @@ impl Command {
         match self {
             Self::Data(command) => !matches!(command, DataCommand::Rm { .. } | DataCommand::Exists { .. }),
             Self::Kubectl { command } => matches!(command, Status { .. } | Logs(_) | Backups(_) | History(_)),
-            Self::Export(_) | Self::Backups(_) | Self::History(_) | Self::Check => true,
+            Self::Backups(_) | Self::History(_) | Self::Check => true,
             Self::Repl { .. } | Self::Completion { .. } | Self::Man { .. } => true,
             _ => false,
         }

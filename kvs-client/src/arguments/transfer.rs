@@ -58,7 +58,7 @@ impl FileName {
 /// The ways in which a copy can differ from its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Loss {
-    /// Lines that are missing from an export or a dump, as after `head` or `grep`
+    /// Lines that are missing from an export or a dump, as after a cut or `head`
     Lines,
     /// An empty input, or a --prefix that matches no key
     Empty,

@@ -5,10 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::collection::{Command, StoreEndpoint};
+use super::collection::{Command, Endpoint as _, StoreEndpoint};
 use super::losses::Finding;
 use crate::arguments::Loss;
-use crate::connection::redis::{Info, Reply};
+use crate::connection::redis::{Info, Redis, Reply};
 use crate::error::Error;
 
 /// The checkpoints of older clients have a further field, which must be ignored.
@@ -23,6 +23,12 @@ impl WriteMark {
     /// Reads the mark of a database, or of all databases. `None` if the store reports none.
     pub(super) async fn read(store: &mut StoreEndpoint, database: Option<u32>) -> Result<Option<Self>, Error> {
         Ok(Self::of(store.pipeline_to_all(0, &Self::commands()).await?, database))
+    }
+
+    /// Like [`read`](Self::read), for a store that was named as a Redis server.
+    pub(super) async fn read_through(redis: &mut Redis, database: Option<u32>) -> Result<Option<Self>, Error> {
+        let replies = redis.send(database.unwrap_or(0), &Self::commands()).await?;
+        Ok(Self::of(vec![replies], database))
     }
 
     /// The pipeline for each shard.
@@ -52,9 +58,10 @@ impl WriteMark {
         Some(())
     }
 
-    /// Whether both marks were read from one running store.
-    pub(super) fn is_of_same_store(&self, other: &Self) -> bool {
-        self.epochs.iter().any(|epoch| other.epochs.contains(epoch))
+    /// Whether this mark was read from `store`, through any of its members.
+    pub(super) async fn is_of(&self, store: &mut StoreEndpoint) -> Result<bool, Error> {
+        let own = Self::read(store, None).await?;
+        Ok(own.is_some_and(|own| own.epochs.iter().any(|epoch| self.epochs.contains(epoch))))
     }
 
     /// The loss, unless the marks before and after a copy prove that the store had no write.

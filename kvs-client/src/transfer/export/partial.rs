@@ -44,7 +44,9 @@ impl PartialFile {
     pub(super) fn open(path: &Path) -> Result<Self, Error> {
         if path.try_exists().map_err(|error| cannot_write(path, &error))? {
             let name = path.display();
-            return Err(Error::Data(format!("{name} exists; name a new file, or `-` for standard output")));
+            return Err(Error::Data(format!(
+                "{name} exists; remove it, or name a new file, or `-` for standard output"
+            )));
         }
         let partial = with_suffix(path, ".partial");
         let file = lock(&partial)?;

@@ -26,6 +26,7 @@ use crate::transfer::collection::{
 };
 use crate::transfer::losses::{self, ExtraKeys, Finding};
 use crate::transfer::progress::Progress;
+use crate::transfer::write_mark::WriteMark;
 
 /// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
 /// day is for a server whose clock is ahead.
@@ -169,8 +170,20 @@ impl<'a> Target<'a> {
             Some(route) => vec![route],
             None => all_routes(&mut redis, in_store).await?,
         };
+
+        // A copy of a key onto itself would undo the writes since its read.
+        let mut store = StoreEndpoint::new(session);
+        let keeps_database = route.is_none_or(|route| u32::from(route.from) == route.to);
+        if keeps_database
+            && redis.info().await?.field("store_id").is_some()
+            && let Some(mark) = WriteMark::read_through(&mut redis, None).await?
+            && mark.is_of(&mut store).await?
+        {
+            return Err(Error::Condition("--to-redis leads to the store itself; check both addresses".into()));
+        }
+
         let prefix = flags.prefix.as_encoded_bytes();
-        Ok(Self { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None, lost_times: 0 })
+        Ok(Self { redis, store, session, prefix, routes, staged: None, lost_times: 0 })
     }
 
     /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns the

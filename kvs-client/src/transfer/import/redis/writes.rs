@@ -4,7 +4,7 @@
 use crate::arguments::Loss;
 use crate::connection::redis::{Info, Redis};
 use crate::error::Error;
-use crate::transfer::collection::{Endpoint as _, StoreEndpoint};
+use crate::transfer::collection::StoreEndpoint;
 use crate::transfer::losses::Finding;
 use crate::transfer::write_mark::WriteMark;
 
@@ -27,7 +27,7 @@ impl Writes {
         Ok(if info.writes().is_some() {
             Self::NoneUntil(info)
         } else if info.field("store_id").is_some() {
-            Self::OfStore { database, before: read_mark(redis, database).await? }
+            Self::OfStore { database, before: WriteMark::read_through(redis, database).await? }
         } else {
             Self::Unreported
         })
@@ -36,7 +36,7 @@ impl Writes {
     /// Whether the source is this very store.
     pub(super) async fn are_of(&self, store: &mut StoreEndpoint) -> Result<bool, Error> {
         let Self::OfStore { before: Some(source), .. } = self else { return Ok(false) };
-        Ok(WriteMark::read(store, None).await?.is_some_and(|own| own.is_of_same_store(source)))
+        source.is_of(store).await
     }
 
     /// Takes the present state of Redis. Call it often, because a snapshot hides the writes since the last call.
@@ -59,7 +59,10 @@ impl Writes {
                  its clients and copy again, or use --follow",
             ),
             Self::OfStore { database, before } => {
-                return Ok(WriteMark::compare(before.as_ref(), read_mark(redis, *database).await?.as_ref()));
+                return Ok(WriteMark::compare(
+                    before.as_ref(),
+                    WriteMark::read_through(redis, *database).await?.as_ref(),
+                ));
             }
             Self::Unreported => (
                 Loss::Unchecked,
@@ -68,9 +71,4 @@ impl Writes {
         };
         Ok(Some((loss, text.to_owned())))
     }
-}
-
-async fn read_mark(redis: &mut Redis, database: Option<u32>) -> Result<Option<WriteMark>, Error> {
-    let replies = redis.send(database.unwrap_or(0), &WriteMark::commands()).await?;
-    Ok(WriteMark::of(vec![replies], database))
 }
