@@ -21,7 +21,7 @@ pub struct Retire {
 }
 
 impl Retire {
-    /// The inverse of [`Program::to_json`]; `None` for another program.
+    /// Decodes the JSON that members exchange; `None` for another program.
     #[must_use]
     pub fn from_json(json: &RawValue) -> Option<Self> {
         serde_json::from_str(json.get()).ok()

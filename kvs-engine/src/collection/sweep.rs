@@ -36,7 +36,7 @@ struct Json {
 }
 
 impl Sweep {
-    /// The inverse of [`Program::to_json`]; `None` for another program.
+    /// Decodes the JSON that members exchange; `None` for another program.
     #[must_use]
     pub fn from_json(json: &RawValue) -> Option<Self> {
         serde_json::from_str(json.get()).ok().map(|Json { sweep }| Self(sweep.into_bytes()))

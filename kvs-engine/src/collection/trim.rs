@@ -32,7 +32,7 @@ impl Trim {
     /// The number of keys that a trim should have. Each repetition reads them again.
     pub(crate) const MAX_KEYS: usize = 32;
 
-    /// The inverse of [`Program::to_json`]; `None` for another program.
+    /// Decodes the JSON that members exchange; `None` for another program.
     #[must_use]
     pub fn from_json(json: &RawValue) -> Option<Self> {
         let Json { trim } = serde_json::from_str(json.get()).ok()?;

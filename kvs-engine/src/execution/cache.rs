@@ -111,7 +111,7 @@ impl Evict {
         Self { keys, unexpiring: Unexpiring::Evicted }
     }
 
-    /// The inverse of [`Program::to_json`]; `None` for another program.
+    /// Decodes the JSON that members exchange; `None` for another program.
     #[must_use]
     pub fn from_json(json: &RawValue, unexpiring: &Unexpiring) -> Option<Self> {
         let Json { evict } = serde_json::from_str(json.get()).ok()?;

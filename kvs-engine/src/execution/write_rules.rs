@@ -6,7 +6,7 @@
 //! | [count](super::write_counts) the writes of each database | exports |
 //! | note the write in the running [listings](super::listings) | `KEYS` |
 //!
-//! The functions with which an engine stores changes take a [`Permit`], and [commit](WriteRules::commit) it after their
+//! The functions with which an engine stores changes take a [`Permit`], and commit it after their
 //! success. Only this module creates permits, so a route that calls them without the rules does not compile.
 //!
 //! Invariants:
@@ -75,7 +75,7 @@ impl WriteRules {
         self.listings.note(changes);
     }
 
-    /// Like [`commit`](Self::commit), for a round that stores nothing here: it has changed no key, or its changes go to
+    /// Applies the rules to a round that stores nothing here: it has changed no key, or its changes go to
     /// the log of a group.
     pub fn commit_unstored(&self, permit: Permit) {
         self.commit(permit, std::iter::empty());

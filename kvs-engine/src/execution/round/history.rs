@@ -40,6 +40,7 @@ impl History {
     }
 
     /// Whether the round has neither changed a key of a client nor published a message.
+    #[cfg(feature = "sled")]
     pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
