@@ -441,11 +441,14 @@ impl Backend for ReplicatedStore {
     }
 
     fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let (page, fence) =
-            self.scan_with(|| match (self.read(|store| store.scan_kinds(database, scan)), database) {
-                (Err(Error::WrongCursor), Some(database)) => self.scan_elsewhere(database, scan),
-                (page, _) => page,
-            })?;
+        let (page, fence) = self.scan_with(|| match database {
+            Some(database) => match self.read(|store| store.scan_kinds(Some(database), scan)) {
+                Err(Error::WrongCursor) => self.scan_elsewhere(database, scan),
+                page => page,
+            },
+            // No client waits for such a scan, so damage must not end the member. The scrub reports it.
+            None => self.shared.frontend.store.get().scan_kinds(None, scan),
+        })?;
         Ok(retain(page, |key| match database {
             Some(database) => is_served(&fence, &stored_key(database, key)),
             None => is_served(&fence, key),
