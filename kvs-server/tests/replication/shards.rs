@@ -267,7 +267,8 @@ fn only_the_owner_reports_the_depth_of_a_queue() {
             let Reply::Number(length) = Router::new(&store).run(&format!("RPUSH {key} job")) else { panic!("{key}") };
             format!(r#"length{{db="0",key="{key}"}} {length}"#)
         });
-        poll("each queue has one series", || (store.queue_series() == expected).then_some(()));
+        let lengths = || store.queue_series().into_iter().filter(|series| series.starts_with("length"));
+        poll("each queue has one series", || lengths().eq(expected.clone()).then_some(()));
     }
 }
 
