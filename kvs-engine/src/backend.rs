@@ -22,6 +22,7 @@ use crate::execution::draft::Draft;
 use crate::execution::feed::Feed;
 use crate::execution::flushes::Flushes;
 use crate::execution::listings::Listing;
+use crate::execution::program::Program;
 use crate::execution::run::Run;
 use crate::interface::backup_summary::Backup;
 use crate::interface::completion::Completion;
@@ -182,6 +183,10 @@ pub trait Backend: KvsEngine {
     fn rehearse(&self, _request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
         None
     }
+
+    /// Brings the records that a removal of the [trash](Self::trash) needs into memory, so that it does not wait for the
+    /// disk under a lock. Blocks meanwhile. The program may run on a draft that is discarded.
+    fn read_ahead(&self, _program: &dyn Program) {}
 
     /// Whether [`rehearse`](Self::rehearse) may call a request now. An engine rehearses only samples while it finds no cold page.
     fn may_rehearse(&self) -> bool {

@@ -51,6 +51,7 @@ mod rate_limiter;
 mod read;
 pub(crate) mod record;
 mod remains;
+mod removals;
 mod replay;
 mod response;
 mod sample;

@@ -590,6 +590,10 @@ impl Backend for ReplicatedStore {
         self.shared.frontend.store.get().disk_read_for(keys)
     }
 
+    fn read_ahead(&self, program: &dyn kvs_engine::Program) {
+        self.shared.frontend.store.get().read_ahead(program);
+    }
+
     fn may_rehearse(&self) -> bool {
         self.shared.frontend.store.get().may_rehearse()
     }

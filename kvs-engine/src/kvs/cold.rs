@@ -136,9 +136,18 @@ pub(super) fn request_if_cold(segment: &Segment, place: Location) -> bool {
 }
 
 /// The cold records of one call.
-struct Records(Vec<(Arc<Segment>, Location)>);
+#[derive(Default)]
+pub(super) struct Records(Vec<(Arc<Segment>, Location)>);
 
 impl Records {
+    pub(super) fn add_if_cold(&mut self, reader: &Reader, key: &[u8]) {
+        self.0.extend(cold_record(reader, key));
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     fn lines(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().filter_map(|(segment, place)| mapped_line(segment, *place))
     }

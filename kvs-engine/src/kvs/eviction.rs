@@ -8,9 +8,10 @@ use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use super::compaction::{CHEAP_PERCENT, Compactor};
-use super::expiry::{ExpiryRemover, KEYS_AT_ONCE};
+use super::expiry::ExpiryRemover;
 use super::headroom::{Headroom, Shortage};
 use super::index::TRASH_SPACE;
+use super::removals::in_batches;
 use crate::error::Result;
 use crate::execution::cache::{Evict, EvictionCause};
 use crate::execution::round::Work;
@@ -256,7 +257,7 @@ impl<'a> Evictor<'a> {
 
     fn evict_all(&mut self, Portion { keys, has_heads, .. }: &Portion) -> Result<()> {
         self.headroom.set_freeing(true);
-        keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(keys.to_vec()))?;
+        in_batches(&self.remover.reader, keys.clone()).try_for_each(|keys| self.evict(keys))?;
         self.collections_evicted_at = has_heads.then(Instant::now);
         Ok(())
     }

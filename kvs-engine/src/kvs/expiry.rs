@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use super::background::Background;
 use super::read::Reader;
 use super::record::{self, Part};
+use super::removals::in_batches;
 use super::update::Updater;
 use crate::collection::Trim;
 use crate::error::{Error, Result};
@@ -45,8 +46,8 @@ const MAX_TRIM_DELAY_MS: u64 = 30_000;
 const RETRY_MS: u64 = 1_000;
 /// The delay before a damaged segment is searched again, in milliseconds.
 const RETRY_DAMAGED_MS: u64 = 60_000;
-/// How many keys are removed together.
-pub(super) const KEYS_AT_ONCE: usize = 250;
+/// A search removes the expired keys that it has found when it has this many.
+const KEYS_AT_ONCE: usize = 250;
 /// A search ends if a batch of removals takes longer. The batch may wait for space that only a compaction can free.
 const MAX_REMOVAL_TIME: Duration = Duration::from_secs(2);
 /// How often a wait for removals checks whether the store is closing.
@@ -125,8 +126,9 @@ impl ExpiryRemover {
         let mut later = Vec::new();
         let mut next_trim = u64::MAX;
         let remove = |keys: Vec<Vec<u8>>| {
-            let reads = Operation::all(keys.into_iter().map(|key| Operation::Get { key }));
-            self.await_removal(|completion| self.read_and_remove_expired(reads, completion)).map(drop)
+            self.reads_of(keys).try_for_each(|reads| {
+                self.await_removal(|completion| self.read_and_remove_expired(reads, completion)).map(drop)
+            })
         };
         let collect = |Part { key, element }: Part<'_>, _, _| {
             if let Some(at) = element.first_expiry().filter(|at| *at > now) {
@@ -240,12 +242,15 @@ impl ExpiryRemover {
     /// Removes the expired keys among `keys`, by running a get for each key: a get removes a key that has expired. Does
     /// not wait until the removals are durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
-        let mut keys = keys.into_iter();
-        while keys.len() > 0 {
-            let reads = keys.by_ref().take(KEYS_AT_ONCE).map(|key| Operation::Get { key });
-            self.read_and_remove_expired(Operation::all(reads), Completion::call(drop));
+        for reads in self.reads_of(keys) {
+            self.read_and_remove_expired(reads, Completion::call(drop));
             self.reader.log.commit.request_commit();
         }
+    }
+
+    /// The gets of these keys, in [batches](in_batches).
+    fn reads_of(&self, keys: Vec<Vec<u8>>) -> impl Iterator<Item = Operation> {
+        in_batches(&self.reader, keys).map(|keys| Operation::all(keys.into_iter().map(|key| Operation::Get { key })))
     }
 
     /// Runs a read operation, which also removes any expired key that it reads. A replicated store sends the operation

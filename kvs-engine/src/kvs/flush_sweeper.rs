@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::index::spaces_of;
 use super::read::Reader;
+use super::removals::in_batches;
 use super::scan;
 use crate::backend::Backend;
 use crate::error::Result;
@@ -50,9 +51,8 @@ fn sweep_page(reader: &Reader, writer: &dyn Backend, flush: &Flush, after: Optio
     let (page, _) = scan::read_page(reader, None, None, &scan, spaces_of(flush.database), None)?;
 
     let next = page.next.clone();
-    let keys: Vec<Key> = page.into_keys().filter(|key| flush.covers(key)).map(Key).collect();
-    if !keys.is_empty() {
-        run(writer, Removal::Keys(keys))?;
+    for keys in in_batches(reader, page.into_keys().filter(|key| flush.covers(key)).collect()) {
+        run(writer, Removal::Keys(keys.into_iter().map(Key).collect()))?;
     }
     if next.is_none() {
         run(writer, Removal::Record(flush.clone()))?;

@@ -770,6 +770,10 @@ impl Backend for KvStore {
         self.core().cold.find(&self.core().reader, keys)
     }
 
+    fn read_ahead(&self, program: &dyn crate::Program) {
+        super::removals::read_ahead(&self.core().reader, self.core().updater.limits, program);
+    }
+
     fn may_rehearse(&self) -> bool {
         self.core().cold.may_rehearse()
     }

@@ -93,7 +93,8 @@ fn sweep(store: &dyn Backend, records: usize, may_sweep: impl Fn() -> bool, repo
     drop(reports.send(Ok(Report::Backlog(backlog))));
     if backlog > 0 && may_sweep() {
         for part in store.trash(records)?.chunks(records / PARTS) {
-            for result in run_part(store, part.iter().cloned().map(Sweep)) {
+            let sweeps = part.iter().cloned().map(Sweep).inspect(|sweep| store.read_ahead(sweep));
+            for result in run_part(store, sweeps) {
                 // The damage of one record must not keep the others from being swept, but without a leader none can be.
                 if let Err(error @ (Error::NoLeader | Error::OutcomeUnknown | Error::Closed)) = result {
                     return Err(error);

@@ -2,15 +2,18 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::fs::{self, File};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::Hash;
 use kvs_engine::storage::StorageFile;
-use kvs_engine::{Backend as _, Draft, KvStore, KvsEngine as _, Limits, Mutation, Options, Scan, Step};
+use kvs_engine::{Backend as _, Clock, Draft, KvStore, KvsEngine as _, Limits, Mutation, Options, Scan, Step};
 use kvs_testing::EngineCalls as _;
 use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 
+use crate::format::fixture::EXPIRES_AT;
 use crate::paged_strings::{set_paged, text};
 
 /// A store whose files are not in the page cache. The keys are the positions of the values.
@@ -30,12 +33,16 @@ fn cold_after(fill: impl FnOnce(&KvStore)) -> (KvStore, TempDir) {
     drop(store);
     // A store that may write has a background thread, which would read the files again.
     let store = KvStore::open_to_read(directory.path(), options()).unwrap();
-    for entry in fs::read_dir(directory.path()).unwrap() {
-        let file = File::open(entry.unwrap().path()).unwrap();
+    drop_from_page_cache(&directory);
+    (store, directory)
+}
+
+fn drop_from_page_cache(directory: &TempDir) {
+    // A store that may write renames its files meanwhile.
+    for file in fs::read_dir(directory).unwrap().flat_map(|entry| File::open(entry.unwrap().path())) {
         file.sync_all().unwrap();
         fadvise(&file, 0, None, Advice::DontNeed).unwrap();
     }
-    (store, directory)
 }
 
 #[test]
@@ -74,6 +81,38 @@ fn disk_bytes_of_get_after_read() -> usize {
     let before = bytes_requested_from_disk();
     assert_eq!(store.get("key").unwrap(), Some(text(40_000)));
     bytes_requested_from_disk() - before
+}
+
+/// The hook receives each batch at the moment at which a single server would lock its keys.
+#[test]
+fn expired_strings_go_in_short_batches_whose_pages_are_in_memory() {
+    const KEYS: usize = 100;
+    let (store, directory) = cold_after(|store| {
+        (0..KEYS).for_each(|number| set_paged(store, &number.to_string(), &text(40_000)));
+    });
+    drop(store);
+
+    let ((sender, batches), now) = (mpsc::channel(), Arc::new(AtomicU64::new(0)));
+    let time = Arc::clone(&now);
+    let options = Options {
+        clock: Clock::new(move || time.load(Ordering::SeqCst)),
+        remove_expired: Some(Arc::new(move |reads, completion| drop(sender.send((reads, completion))))),
+        compaction_threshold_bytes: u64::MAX,
+        ..Options::default()
+    };
+    let store = KvStore::open_with(directory.path(), options).unwrap();
+    drop_from_page_cache(&directory);
+    now.store(EXPIRES_AT, Ordering::SeqCst);
+
+    let (reads, _completion) = batches.recv_timeout(Duration::from_secs(60)).unwrap();
+    let keys = reads.keys();
+    assert!(keys.len() < KEYS / 2, "a batch has {} keys of 11 records each", keys.len());
+    let needs_disk = |key: &&[u8]| {
+        // The store checks only one request in a millisecond.
+        std::thread::sleep(Duration::from_millis(2));
+        store.disk_read_for(&mut std::iter::once((*key).into())).is_some()
+    };
+    assert!(!keys.iter().any(needs_disk));
 }
 
 #[test]
