@@ -8,7 +8,8 @@
 //!
 //! Invariants:
 //! * requests reach the engine in the order in which they were read, and responses reach the client in the same order;
-//! * a turn ends after `TURN_TIME`, or after `TURN_BYTES` of values.
+//! * a turn ends after `TURN_TIME`, after `TURN_REQUESTS`, or after `TURN_BYTES` of values. Each connection that has
+//!   become ready meanwhile then runs first.
 
 mod archiver;
 mod blocking;
@@ -48,7 +49,7 @@ use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::close_reason::CloseReason;
-use crate::limits::TURN_TIME;
+use crate::limits::{TURN_REQUESTS, TURN_TIME};
 use crate::responses::ResponseQueue;
 use crate::responses::peer::Peer;
 use crate::socket::canonical;
@@ -107,16 +108,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut has_more = false;
         // When the current turn began; `None` if other connections have just had a turn.
         let mut turn_began = None;
+        // The number of the last request before the thread last polled its sockets for this connection.
+        let mut polled_after = 0;
         // All steps of a pass share one timestamp, because reading the clock is as expensive as taking a lock.
         let mut now = clock::now();
         loop {
-            let is_long = now.duration_since(*turn_began.get_or_insert(now)) >= TURN_TIME;
+            let last_number = self.buffers.pipeline.last_number();
+            let is_long = now.duration_since(*turn_began.get_or_insert(now)) >= TURN_TIME
+                || last_number - polled_after >= TURN_REQUESTS;
             if has_more || is_long || self.buffers.writer.is_turn_over() {
                 self.buffers.writer.begin_turn();
                 self.buffers.record_memory();
-                tokio::task::yield_now().await;
+                cohort::end_turn().await;
                 now = clock::now();
-                turn_began = Some(now);
+                (turn_began, polled_after) = (Some(now), last_number);
             }
             if self.is_killed_by_another() {
                 return CloseReason::Killed;
@@ -167,6 +172,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     let event = self.poll_event(context, &mut input);
                     if event.is_pending() {
                         (turn_began, has_waited) = (None, true);
+                        polled_after = self.buffers.pipeline.last_number();
                     }
                     event
                 })

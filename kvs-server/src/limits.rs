@@ -10,6 +10,8 @@ use crate::pool::DEFAULT_QUEUE_JOBS;
 /// Maximum number of client connections. At the limit, a new client replaces a connection that has sent no request. If
 /// there is no such connection, the client waits in the listen backlog. 10,000 idle connections take about 100 MB.
 pub const MAX_CONNECTIONS: usize = 10_000;
+/// This many clients can connect even if the memory is used up, so that keys can still be removed.
+pub(crate) const GRANTED_CONNECTIONS: i64 = 256;
 /// How long a client may take to send its first request, including the TLS handshake and authentication. This deadline
 /// applies only while another client waits for a connection slot.
 pub const SILENT_DEADLINE: Duration = Duration::from_secs(1);
@@ -56,10 +58,11 @@ pub const UNREAD_SHARE: usize = 4;
 /// for a few hundred microseconds.
 pub(crate) const TURN_BYTES: usize = 128 * 1024;
 /// Time after which a connection or a job yields its thread. [`TURN_BYTES`] alone is not enough, because empty lines
-/// and requests such as `exists` take time without producing values. A running request is never interrupted. A whole
-/// pipeline of `set` requests fits into this time, so those requests can share one fsync.
-pub(crate) const TURN_TIME: Duration = Duration::from_millis(10);
-/// The next part of a backup or a watch waits while the connection has more bytes of unread output than this.
+/// and requests such as `exists` take time without producing values. A running request is never interrupted.
+pub(crate) const TURN_TIME: Duration = Duration::from_millis(1);
+/// A connection that always has input also yields after this many requests. Valkey runs about as many from one read.
+pub(crate) const TURN_REQUESTS: u64 = 256;
+/// The next part of a backup waits while the connection has more bytes of unread output than this.
 pub(crate) const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 /// Maximum number of backup parts that are queued between the thread that reads the store and the connection. Each part
 /// has at most 48 KiB.

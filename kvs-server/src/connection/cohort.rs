@@ -3,7 +3,7 @@
 //!
 //! Source: cohort scheduling (Larus and Parkes, USENIX 2002).
 //!
-//! Invariant: a connection that is alone on its thread never waits here.
+//! Invariant: a connection that is alone on its thread waits here only at the end of its turn.
 
 use std::cell::Cell;
 use std::task::Poll;
@@ -35,6 +35,13 @@ pub(super) async fn wait_for_others() {
         Poll::Pending
     })
     .await;
+}
+
+/// Polls the sockets, and moves the task behind all connections that are ready. After `yield_now` alone, tokio would run
+/// the task first, because it has woken that task last.
+pub(super) async fn end_turn() {
+    tokio::task::yield_now().await;
+    wait_for_others().await;
 }
 
 #[cfg(test)]

@@ -65,9 +65,13 @@ impl ReadRun<'_> {
                 Read::Gets(keys) => self.serve_gets(keys, &arrival_of),
                 Read::Command(command) => self.serve_command(&command, arrival_of(self.progress.done)),
             };
+            // An unanswered read goes to a job even after the end of the turn, or each turn would try it here again.
+            if !is_answered {
+                return;
+            }
             // A turn also has a time limit, because even a short value can need a slow disk read.
             self.progress.has_room &= self.progress.now.duration_since(self.turn_began) < TURN_TIME;
-            if !is_answered || !self.progress.has_room {
+            if !self.progress.has_room {
                 return;
             }
         }

@@ -208,7 +208,8 @@ async fn long_replies_let_other_connections_proceed() {
 #[tokio::test]
 async fn slow_reads_let_other_connections_proceed_and_count_as_long_runs() {
     const READS: usize = 20;
-    let fixture = Fixture::with(Setup { read_delay: TURN_TIME, ..Setup::default() }).await;
+    // A long run takes 10 ms.
+    let fixture = Fixture::with(Setup { read_delay: 10 * TURN_TIME, ..Setup::default() }).await;
     let turns = turns_of_other_tasks(&fixture.server, &encode("STRLEN k").repeat(READS)).await;
     assert!(turns >= READS / 2, "other tasks had {turns} turns");
 

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::{CountingEngine, Server, connection_of, server_of};
 use crate::close_reason::CloseReason;
 use crate::handler::PREFETCHED_REQUESTS;
-use crate::limits::{Limits, SLOW_THREADS, TURN_TIME};
+use crate::limits::{Limits, SLOW_THREADS, TURN_REQUESTS, TURN_TIME};
 
 /// Serves a client that sends these requests, and returns how many turns other tasks got meanwhile.
 pub(super) async fn turns_of_other_tasks(server: &Server, requests: &str) -> usize {
@@ -68,6 +68,40 @@ async fn slow_requests_let_other_connections_proceed() {
         let turns = turns_of_other_tasks(&server, &requests).await;
         assert!(turns >= TURNS / 2, "other tasks had {turns} turns during {verb}");
     }
+}
+
+/// Both clients are ready at once. The counter shows how many requests have passed the get.
+#[tokio::test]
+async fn a_deep_pipeline_lets_another_connection_run_after_a_few_hundred_requests() {
+    let server = server_of(MemoryEngine::new(), Limits::for_values(1024), None);
+    let mut clients = Vec::new();
+    for requests in ["INCR counter\r\n".repeat(5_000), "GET counter\r\n".to_owned()] {
+        let (mut client, stream) = tokio::io::duplex(1024 * 1024);
+        client.write_all(requests.as_bytes()).await.unwrap();
+        client.shutdown().await.unwrap();
+        tokio::spawn(connection_of(&server, stream).serve());
+        clients.push(client);
+    }
+
+    let mut reply = String::new();
+    clients[1].read_to_string(&mut reply).await.unwrap();
+    let passed: u64 = reply.lines().nth(1).map_or(0, |count| count.parse().unwrap());
+    assert!(passed <= 2 * TURN_REQUESTS, "{passed} requests have passed the get");
+}
+
+/// The fast path has no memory for the value, and finds that out only after the end of its turn.
+#[tokio::test]
+async fn a_slow_get_of_a_value_beyond_the_memory_pool_gets_its_reply() {
+    let engine = CountingEngine { show_delay: 2 * TURN_TIME, ..CountingEngine::default() };
+    engine.memory.set("k", vec![b'v'; 500_000]).unwrap();
+    let server = server_of(Doubled(engine), Limits { in_flight_bytes: 100_000, ..Limits::for_values(1 << 20) }, None);
+    let (mut client, stream) = tokio::io::duplex(1 << 20);
+    client.write_all(b"GET k\r\n").await.unwrap();
+    tokio::spawn(connection_of(&server, stream).serve());
+
+    let mut head = [0; 9];
+    tokio::time::timeout(kvs_testing::TIMEOUT, client.read_exact(&mut head)).await.unwrap().unwrap();
+    assert_eq!(&head, b"$500000\r\n");
 }
 
 /// All clients share the few threads that scan the store.

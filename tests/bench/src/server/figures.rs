@@ -1,6 +1,7 @@
 //! The figures (benchmarks), one per file, in the order of a full run. Figures that need the loaded servers run before
 //! figures that stop those servers.
 
+pub mod beside_pipelines;
 pub mod bullmq;
 pub mod cold;
 pub mod commands;
@@ -29,6 +30,7 @@ pub fn all() -> Vec<Box<dyn Figure>> {
     all.push(Box::new(json_by_resp::JsonByResp));
     all.push(Box::new(open_loop::OpenLoop));
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: false }));
+    all.push(Box::new(beside_pipelines::BesidePipelines));
     all.push(Box::new(scrapes::Scrapes));
     all.extend(boxed(Commands::of_other_keys()));
     for workload in workloads::ALL {
