@@ -16,6 +16,7 @@ use crate::result::{CommandResult, reply_of};
 use kvs_engine::collection::trimmed_version;
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Outcome, Program};
+use kvs_memory::Loan;
 use kvs_protocol::ErrorCode;
 use kvs_protocol::forwarded::{Attempt, ClientContext};
 use kvs_protocol::resp::Version;
@@ -121,13 +122,14 @@ impl Batch {
         scripts: Arc<Scripts>,
     ) -> Self {
         let version = host.client().version();
-        let mut reply_bytes = 0;
+        let (mut reply_bytes, mut loan) = (0, Loan::default());
         let step_of = |command: Command| {
             if command.needs_draft() {
                 return Step::Command(command);
             }
             let mut reply = Vec::new();
-            let result = Failure::check_reply(reply_bytes, scripts.program_limits()).and_then(|()| command.run(host));
+            let result =
+                Failure::check_reply(reply_bytes, scripts.program_limits(), &mut loan).and_then(|()| command.run(host));
             write_value(&mut reply, &result.unwrap_or_else(Value::Error), version);
             reply_bytes += reply.len();
             Step::Reply(reply)
@@ -257,10 +259,10 @@ impl Batch {
     }
 
     fn run_all(&self, draft: &mut Draft) -> Result<Vec<u8>> {
-        let mut reply = Vec::new();
+        let (mut reply, mut loan) = (Vec::new(), Loan::default());
         write_array(&mut reply, self.steps.len());
         for step in &self.steps {
-            Failure::check_reply(reply.len(), self.scripts.program_limits())?;
+            Failure::check_reply(reply.len(), self.scripts.program_limits(), &mut loan)?;
             match step {
                 Step::Reply(known) => reply.extend_from_slice(known),
                 Step::Command(command) => match command.run_naming_limits(draft) {

@@ -162,6 +162,12 @@ impl Clients {
         }
     }
 
+    /// The [ids](Client::id) of the open connections.
+    #[must_use]
+    pub fn ids(&self) -> Vec<u64> {
+        self.list().iter().map(|client| client.id).collect()
+    }
+
     /// The connections that were not killed, oldest first.
     pub(crate) fn list(&self) -> Vec<Arc<Client>> {
         // Release the lock before dropping any client. Dropping the last reference to a client locks the list, which

@@ -98,6 +98,7 @@ pub use shards::Shards;
 pub use statistics::{CommandId, Ending, Statistics};
 pub use table::{names, rows};
 pub use traffic::{Fetched, Traffic};
+pub use turns::Turns;
 pub use value::{Failure, Value};
 pub use wait::Wait;
 pub use watch::WatchedKey;

@@ -15,9 +15,6 @@ pub const MAX_NAME_BYTES: usize = 256;
 pub(crate) const MAX_PREFIXES: usize = 1024;
 /// A subscriber is disconnected when its unread messages exceed this size, in bytes, because they are held in memory.
 pub const MAX_LAG_BYTES: usize = 8 * 1024 * 1024;
-/// While the unread messages of all subscribers exceed this size, in bytes, those that have stopped reading are
-/// disconnected.
-pub(crate) const MAX_HELD_MESSAGE_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum memory of the subscriptions of one connection, in bytes. It is enough for 100,000 channels.
 pub(crate) const MAX_SUBSCRIBED_BYTES: usize = 48 * 1024 * 1024;
 /// Maximum number of requests in the slow log: enough to analyse an incident, at a few hundred bytes each.

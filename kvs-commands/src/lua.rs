@@ -60,7 +60,8 @@ pub struct Scripts {
     pub(crate) shards: OnceLock<Arc<Shards>>,
     pub(crate) reporter: OnceLock<Box<dyn Reporter>>,
     pub(crate) accounts: Accounts,
-    pub(crate) turns: Turns,
+    /// On a leader, the order of the blocked clients of all members.
+    pub turns: Turns,
     pub(crate) callees: Callees,
     /// The keys in which the store keeps jobs.
     pub job_keys: Arc<JobKeys>,

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use kvs_memory::{ACCOUNT, caps};
 use kvs_protocol::{ErrorCode, WireError};
 
 /// The part of a registration that does not count. It is enough for about 20 channels, or a wait for 12 queues.
@@ -31,13 +32,14 @@ impl Default for Registrations {
 }
 
 impl Registrations {
-    /// Sets the limit for later registrations.
+    /// Sets the limit for later registrations. It shrinks while memory is short.
     pub fn set_limit(&self, bytes: usize) {
         self.limit_bytes.store(bytes, Ordering::Relaxed);
     }
 
     fn take(&self, bytes: usize) -> Result<(), WireError> {
-        let limit_bytes = self.limit_bytes.load(Ordering::Relaxed);
+        ACCOUNT.refresh();
+        let limit_bytes = caps::now(self.limit_bytes.load(Ordering::Relaxed));
         let add = |used_bytes: usize| Some(used_bytes + bytes).filter(|sum| *sum <= limit_bytes);
         if self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok() {
             return Ok(());

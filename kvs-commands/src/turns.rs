@@ -7,14 +7,16 @@
 //!
 //! Invariant: the lines decide only who gets an element, so a new leader may begin without them.
 
-use kvs_protocol::forwarded::{Attempt, AttemptCause};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Beyond this many places, all lines are forgotten. The leader does not notice when a waiting client disconnects.
-const MAX_PLACES: usize = 128 * 1024;
+use kvs_memory::caps;
+use kvs_protocol::forwarded::{Attempt, AttemptCause};
+
+/// The memory of one place. Beyond their cap, all lines are forgotten.
+const PLACE_BYTES: usize = 128;
 
 /// Names the line of a key, or of a consumer group in it. A collision only delays an element until an overdue try.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,20 +39,24 @@ pub(crate) struct Try {
     pub(crate) now: u64,
 }
 
+/// The order of the blocked clients of a group.
 #[derive(Default)]
-pub(crate) struct Turns(Mutex<Lines>);
+pub struct Turns(Mutex<Lines>);
 
 #[derive(Default)]
 struct Lines {
     /// The waiters of each line, by their tickets.
     places: BTreeMap<(Line, u64), Waiter>,
     /// The places of each client.
-    waits: HashMap<u64, Places>,
+    waits: BTreeMap<u64, Places>,
+    /// The time at which each client times out, and that client.
+    timeouts: BTreeSet<(u64, u64)>,
     last_ticket: u64,
 }
 
 struct Places {
     ticket: u64,
+    until: u64,
     lines: Vec<Line>,
     /// Whether the client got the ticket at its first try. After a failover, it gets one later, behind newer clients.
     is_from_arrival: bool,
@@ -86,7 +92,8 @@ impl Turns {
             return;
         }
         all.remove(client);
-        if all.places.len() >= MAX_PLACES {
+        all.remove_timed_out(now);
+        if all.places.len() * PLACE_BYTES >= caps::WAITING_ORDER.bytes() {
             *all = Lines::default();
         }
         let timeout_ms = timeout.and_then(|timeout| timeout.as_millis().try_into().ok()).unwrap_or(u64::MAX);
@@ -96,7 +103,8 @@ impl Turns {
             all.places.insert((*line, all.last_ticket), waiter);
         }
         let is_from_arrival = attempt.cause == AttemptCause::Sent;
-        all.waits.insert(client, Places { ticket: all.last_ticket, lines, is_from_arrival });
+        all.waits.insert(client, Places { ticket: all.last_ticket, until: waiter.until, lines, is_from_arrival });
+        all.timeouts.insert((waiter.until, client));
     }
 
     /// Records a try that has ended the command. `sources` has the lines that it has taken from. A woken client uses up
@@ -126,6 +134,23 @@ impl Turns {
         self.lock().first(line, now).is_some_and(|first| first.client != client)
     }
 
+    /// The number of places of all clients.
+    #[must_use]
+    pub fn places(&self) -> usize {
+        self.lock().places.len()
+    }
+
+    /// The ids of the clients that have a place.
+    #[must_use]
+    pub fn clients(&self) -> Vec<u64> {
+        self.lock().waits.keys().copied().collect()
+    }
+
+    /// Forgets a client that has disconnected.
+    pub fn forget(&self, client: u64) {
+        self.lock().remove(client);
+    }
+
     fn lock(&self) -> MutexGuard<'_, Lines> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -147,8 +172,17 @@ impl Lines {
         }
     }
 
+    fn remove_timed_out(&mut self, now: u64) {
+        while let Some(&(until, client)) = self.timeouts.first()
+            && until <= now
+        {
+            self.remove(client);
+        }
+    }
+
     fn remove(&mut self, client: u64) {
-        let Some(Places { ticket, lines, .. }) = self.waits.remove(&client) else { return };
+        let Some(Places { ticket, until, lines, .. }) = self.waits.remove(&client) else { return };
+        self.timeouts.remove(&(until, client));
         for line in lines {
             self.places.remove(&(line, ticket));
         }
@@ -212,6 +246,13 @@ mod tests {
         assert!(turns.must_yield(try_of(10, Woken), line) && !turns.must_yield(try_of(10, Overdue), line));
         turns.leave(try_of(10, Overdue), &[line]);
         assert!(!turns.must_yield(try_of(11, Woken), line));
+    }
+
+    #[test]
+    fn the_next_wait_for_any_key_frees_the_places_of_clients_that_have_timed_out() {
+        let (turns, _) = waiting(&[20, 21], Some(Duration::from_secs(1)));
+        turns.wait(Try { now: 1_000, ..try_of(10, Sent) }, vec![Line::of(b"other", None)], None);
+        assert_eq!((turns.clients(), turns.places()), (vec![10], 1));
     }
 
     #[test]

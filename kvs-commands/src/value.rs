@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Error, Measure};
+use kvs_memory::Loan;
 use kvs_protocol::refusal::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
@@ -107,13 +109,11 @@ impl Value {
         Self::Set(members.into_iter().map(Self::Bytes).collect())
     }
 
-    /// An array of replies that may be long. Stops at the first error, and at [`MAX_REPLY_BYTES`].
+    /// An array of replies that may be long. Stops at the first error, and when the reply is too large.
     pub(crate) fn bounded(items: impl Iterator<Item = Result<Self>>) -> Result<Self> {
-        let mut bytes = 0;
+        let (mut bytes, mut loan) = (0, Loan::default());
         let checked = items.map(|item| {
-            if bytes > MAX_REPLY_BYTES {
-                return Err(Failure::reply_too_large());
-            }
+            Failure::check_reply(bytes, ProgramLimits::default(), &mut loan)?;
             bytes += item.as_ref().map_or(0, Self::string_bytes);
             item
         });
@@ -195,15 +195,14 @@ impl Failure {
         Self::too_large(format_args!("the '{command}' command exceeds the limit of {limit} {things}"))
     }
 
-    /// Refuses a reply that has grown beyond its limit, or beyond its memory.
-    pub(crate) fn check_reply(bytes: usize, limits: kvs_engine::limits::ProgramLimits) -> Result<()> {
-        match limits.result_bytes {
-            _ if bytes > MAX_REPLY_BYTES => Err(Self::reply_too_large()),
-            limit_bytes if bytes > limit_bytes => {
-                Err(Error::TooLarge { what: Measure::ReplyInMemory, bytes, limit_bytes }.into())
-            }
-            _ => Ok(()),
+    /// Refuses a reply that has grown beyond its limit, or beyond its memory. The loan gets the memory for its copies.
+    #[inline]
+    pub(crate) fn check_reply(bytes: usize, limits: ProgramLimits, loan: &mut Loan) -> Result<()> {
+        if bytes > MAX_REPLY_BYTES {
+            return Err(Self::reply_too_large());
         }
+        let fits = if bytes > limits.result_bytes { Err(limits.result_bytes) } else { loan.grow_for_reply(bytes) };
+        fits.map_err(|limit_bytes| Error::TooLarge { what: Measure::ReplyInMemory, bytes, limit_bytes }.into())
     }
 
     pub(crate) fn reply_too_large() -> Self {

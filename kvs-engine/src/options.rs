@@ -78,7 +78,7 @@ pub struct Options {
     /// The keys that the engine `kvs` may evict; by default none.
     pub cache: Option<Cache>,
     /// The memory for hot keys, and for the pages and the journals of large collections, in bytes;
-    /// by default 128 MiB.
+    /// by default 128 MiB, or an eighth of a server's memory limit.
     pub node_cache_bytes: Option<usize>,
     /// Whether busy collections log patches instead of whole pages, which needs format 9, and long strings get pages,
     /// which needs format 11; by default they do.

@@ -14,3 +14,4 @@ pub(crate) mod remote_scan;
 pub(crate) mod round;
 mod seal;
 pub(crate) mod submit;
+mod value_loans;

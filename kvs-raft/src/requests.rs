@@ -9,5 +9,5 @@ pub(crate) mod outbox;
 pub(crate) mod pending;
 pub(crate) mod programs;
 pub(crate) mod queue;
-mod turns;
+pub(crate) mod turns;
 pub(crate) mod work;

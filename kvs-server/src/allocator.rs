@@ -5,6 +5,7 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 
+use kvs_memory::Allocator;
 use mimalloc::MiMalloc;
 
 /// The largest block from mimalloc, in bytes. The nodes of collections are smaller, and the buffers of connections larger.
@@ -75,5 +76,21 @@ pub(crate) fn return_freed_memory() {
         }
         mallopt(M_MMAP_THRESHOLD, 256 << 10);
         mallopt(M_TRIM_THRESHOLD, 2 << 20);
+    }
+}
+
+/// Returns the free pages between the blocks in use to the kernel, which a `free` does not do.
+pub(crate) const RELEASE: Allocator =
+    Allocator { release_of_thread: || mimalloc::collect(true), release_shared: release_large_blocks };
+
+fn release_large_blocks() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[expect(unsafe_code, reason = "no crate has a safe wrapper for this function of glibc")]
+    {
+        // SAFETY: the declaration matches <malloc.h>, and the function accepts any argument.
+        unsafe extern "C" {
+            safe fn malloc_trim(kept_bytes: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
     }
 }

@@ -148,6 +148,7 @@ impl Handler {
             scripts: Arc::clone(&scripts),
             own_name: (server_info.replication)().map(|status| status.address),
             channels: Arc::clone(&channels),
+            clients: Arc::clone(&clients),
             watches: store.feed().map(|feed| Arc::clone(&feed.watches)).unwrap_or_default(),
             compaction: Compaction::new(&store, server_info.data_dir.clone(), Arc::clone(&copies)),
         });
@@ -193,6 +194,11 @@ impl Handler {
             feed: self.store.feed().as_ref().map(Arc::downgrade).unwrap_or_default(),
             port,
         });
+    }
+
+    /// See [`Members::forget_departed_waiters`].
+    pub(crate) async fn forget_departed_waiters(&self) {
+        self.members.forget_departed_waiters(&self.server_info).await;
     }
 
     /// The latest slow requests.
@@ -307,7 +313,10 @@ impl Handler {
 
     /// Runs a job on one of the threads for slow requests. If their queue is full, the job is dropped.
     pub(crate) fn spawn_slow(&self, job: impl FnOnce() + Send + 'static) {
-        let _ = self.slow.spawn(job);
+        let _ = self.slow.spawn(|| {
+            job();
+            kvs_memory::ACCOUNT.end_job();
+        });
     }
 
     /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the

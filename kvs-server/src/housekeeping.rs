@@ -30,6 +30,8 @@ use seconds::next_second;
 const CHECKS_PER_DISMISSAL: u32 = 5;
 /// The time between two readings of the memory limit.
 const MEMORY_LIMIT_CHECK_SECONDS: u32 = 10;
+/// A leader searches for departed waiters whenever the places of all waiters have grown by this number.
+const NEW_PLACES: usize = 1024;
 
 /// Runs until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir: PathBuf, queues: Queues) {
@@ -43,6 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir:
         watch_group(&shared),
         age_watches(store.clone()),
         follow_memory_limit(&shared),
+        forget_departed_waiters(&shared),
         delete_replaced(&shared, store, data_dir)
     );
 }
@@ -60,8 +63,23 @@ async fn follow_memory_limit(shared: &Shared) {
     loop {
         for _ in 0..MEMORY_LIMIT_CHECK_SECONDS {
             next_second().await;
+            shared.memory.follow_account();
         }
         shared.handler.spawn_slow(process_memory::refresh_limit);
+    }
+}
+
+/// A leader does not notice when a client that waits without a timeout disconnects, so it asks the members.
+async fn forget_departed_waiters(shared: &Shared) {
+    let scripts = shared.handler.scripts();
+    let mut kept_places = 0;
+    loop {
+        next_second().await;
+        kept_places = scripts.turns.places().min(kept_places);
+        if scripts.turns.places() >= kept_places + NEW_PLACES {
+            shared.handler.forget_departed_waiters().await;
+            kept_places = scripts.turns.places();
+        }
     }
 }
 

@@ -4,12 +4,15 @@
 //! * at the connection limit, `Connections` closes a connection that has been idle long enough, so that idle
 //!   connections can't lock out new clients forever;
 //! * until a slot is free, one accepted client waits for it, and all other clients wait in the listen backlog;
+//! * a client also waits while the server has no memory for it;
 //! * a failed `accept` is retried.
 
 pub(crate) mod descriptors;
 
 use std::sync::Arc;
 
+use kvs_engine::LogThrottle;
+use kvs_memory::Loan;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -18,7 +21,7 @@ use crate::close_reason::CloseReason;
 use crate::connection::Connection;
 use crate::connection::client::Client;
 use crate::connection::transport::Transport;
-use crate::limits::PLACE_RETRY;
+use crate::limits::{CONNECTION_ALLOWANCE_BYTES, GRANTED_CONNECTIONS, PLACE_RETRY};
 use crate::responses::ResponseQueue;
 use crate::shared::Shared;
 use crate::shared::connections::Connections;
@@ -43,9 +46,11 @@ pub(crate) async fn accept_clients(
     stop: Stop,
 ) -> TcpListener {
     let slots = Arc::new(Semaphore::new(connections_allowed(shared.limits().connections)));
+    let memory_waits = LogThrottle::default();
     loop {
         let next = async {
             let stream = accept(&listener, &shared.metrics.clients).await;
+            await_memory(&shared, &memory_waits).await;
             (stream, acquire_slot(&slots, &shared.connections).await)
         };
         let (stream, slot) = tokio::select! {
@@ -58,11 +63,30 @@ pub(crate) async fn accept_clients(
         let _ = stream.set_nodelay(true);
         let responses = shared.new_responses();
         let number = shared.connections.add(&responses);
-        let client = Accepted { number, shared: Arc::clone(&shared), close_reason: CloseReason::Error, _slot: slot };
+        let client = Accepted {
+            number,
+            shared: Arc::clone(&shared),
+            close_reason: CloseReason::Error,
+            _allowance: Loan::of(CONNECTION_ALLOWANCE_BYTES),
+            _slot: slot,
+        };
         let task = tokio::spawn(client.serve(stream, responses, checks.clone(), stop.clone()));
         shared.connections.set_task(number, task.abort_handle());
     }
     listener
+}
+
+/// Waits until there is memory for another connection, and evicts an idle client if possible.
+async fn await_memory(shared: &Shared, waits: &LogThrottle) {
+    while let connections @ GRANTED_CONNECTIONS.. = shared.metrics.clients.open.get()
+        && !shared.memory.admits_connection()
+    {
+        if let Some(times) = waits.count() {
+            tracing::warn!(times, connections, "new clients wait for memory; raise the server's memory limit");
+        }
+        shared.connections.evict_idle(std::time::Instant::now());
+        tokio::time::sleep(PLACE_RETRY).await;
+    }
 }
 
 /// Waits for a free connection slot, and evicts an idle client if possible. Otherwise, logs the clients that have the slots.
@@ -83,6 +107,8 @@ struct Accepted {
     number: u64,
     shared: Arc<Shared>,
     close_reason: CloseReason,
+    /// The memory that the connection may take at any time.
+    _allowance: Loan,
     /// The client's connection slot. The field is declared last, so that it is released after the other fields.
     _slot: OwnedSemaphorePermit,
 }

@@ -64,6 +64,7 @@ fn serve(arguments: Arguments) -> ExitCode {
         start_logging(&settings.log)?;
         raise_limit();
         keep_secrets_out_of_core_dumps(&settings);
+        kvs_memory::ACCOUNT.set_allocator(allocator::RELEASE);
         if settings.memory_bytes() <= SMALL_MEMORY_BYTES {
             allocator::return_freed_memory();
         }

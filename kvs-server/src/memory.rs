@@ -1,5 +1,6 @@
 //! Limits the total memory of all connections with a `MemoryPool`. A `MemoryReservation` is the share of one
-//! connection.
+//! connection. The limit is the setting `limits.inFlightBytes`, or a share of the [free memory](kvs_memory::Account) if
+//! that is lower.
 //!
 //! The size of most Redis replies is known only after the command has run. So a command waits before it starts while
 //! replies hold too much memory, and its own reply is always kept. Only replies count for that wait, because their memory
@@ -10,6 +11,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use kvs_memory::{ACCOUNT, caps};
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
@@ -27,26 +29,45 @@ pub(crate) struct MemoryPool {
     replies: AtomicUsize,
     /// Whether a connection holds the [overdraft](MemoryReservation::try_overdraw).
     has_overdraft: AtomicBool,
+    setting_bytes: AtomicUsize,
     limit_bytes: AtomicUsize,
     /// Wakes the idle connections that hold memory.
     shortage: Arc<Notify>,
 }
 
 impl MemoryPool {
-    pub(crate) fn new(limit_bytes: usize) -> Arc<Self> {
+    pub(crate) fn new(setting_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
             used: AtomicUsize::new(0),
             replies: AtomicUsize::new(0),
             has_overdraft: AtomicBool::new(false),
-            limit_bytes: AtomicUsize::new(limit_bytes),
+            setting_bytes: AtomicUsize::new(setting_bytes),
+            limit_bytes: AtomicUsize::new(setting_bytes.min(caps::in_flight(0))),
             shortage: Arc::default(),
         })
     }
 
-    /// Changes the limit. Existing reservations stay valid, even if their total exceeds the new limit.
-    pub(crate) fn set_limit(&self, limit_bytes: usize) {
-        self.limit_bytes.store(limit_bytes, Ordering::Relaxed);
+    /// Changes the setting. Existing reservations stay valid, even if their total exceeds the new limit.
+    pub(crate) fn set_limit(&self, setting_bytes: usize) {
+        self.setting_bytes.store(setting_bytes, Ordering::Relaxed);
+        self.limit_bytes.store(setting_bytes.min(caps::in_flight(self.used_bytes())), Ordering::Relaxed);
         self.announce_if_short();
+    }
+
+    /// Adjusts the limit to the free memory.
+    pub(crate) fn follow_account(&self) {
+        if ACCOUNT.is_assigned() {
+            // The limit falls only as fast as the memory returns. Beyond it, small commands and the overdraft would stop.
+            let least_bytes = self.limit_bytes().min(self.used_bytes() / 5 * 4);
+            let limit_bytes = caps::in_flight(self.used_bytes()).max(least_bytes);
+            self.limit_bytes.store(limit_bytes.min(self.setting_bytes.load(Ordering::Relaxed)), Ordering::Relaxed);
+        }
+        self.announce_if_short();
+    }
+
+    /// Whether there is memory for another connection. The memory of this pool counts as free, because it soon returns.
+    pub(crate) fn admits_connection(&self) -> bool {
+        ACCOUNT.has_free(ACCOUNT.kept_bytes().saturating_sub(2 * self.used_bytes()))
     }
 
     /// Completes when memory runs short after this call.
@@ -99,6 +120,7 @@ impl MemoryPool {
     /// Reserves `bytes` for an item of size `item_bytes`, if there is room. As an exception, small items may take the
     /// pool 25% over its limit. Otherwise, a few stalled readers could block all other clients.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
+        self.follow_account();
         let limit_bytes = self.limit_bytes();
         let max_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
         let has_room = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes <= max_bytes;
@@ -139,7 +161,7 @@ impl MemoryReservation {
         let before = self.bytes;
         adjust(&self.pool.used, &mut self.bytes, used_bytes);
         if self.bytes > before {
-            self.pool.announce_if_short();
+            self.pool.follow_account();
         }
     }
 
@@ -156,10 +178,12 @@ impl MemoryReservation {
             || pool.admits_reply(0)
                 && !pool.is_overrun_by_requests()
                 && !pool.has_overdraft.swap(true, Ordering::Relaxed);
-        if self.has_overdraft {
+        // The buffer has doubled, and the decoded request will be a copy of it.
+        let is_granted = self.has_overdraft && ACCOUNT.has_free(used_bytes / 2 * 3);
+        if is_granted {
             self.set(used_bytes);
         }
-        self.has_overdraft
+        is_granted
     }
 
     pub(crate) fn end_overdraft(&mut self) {

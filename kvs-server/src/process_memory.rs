@@ -1,4 +1,4 @@
-//! Reads how much memory this process uses and may use.
+//! Reads how much memory this process uses and may use, and passes both to its [account](kvs_memory::Account).
 //!
 //! Invariants:
 //! * the machine's memory bounds only the check of a request. Other programs may share it, so defaults and eviction
@@ -10,12 +10,13 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use kvs_memory::ACCOUNT;
 use procfs::process::Status;
 use procfs::{FromRead as _, ProcessCGroup, ProcessCGroups};
 use serde_json::{Map, Value};
 
 /// A limit of this size or more stands for none. Without a limit, a cgroup of version 1 shows about 2^63.
-pub(crate) const UNLIMITED_BYTES: usize = usize::MAX / 4;
+const UNLIMITED_BYTES: usize = usize::MAX / 4;
 
 /// The setting `memoryLimitBytes`. Like the limit of a cgroup, it applies to the whole process.
 static SETTING: AtomicU64 = AtomicU64::new(u64::MAX);
@@ -49,15 +50,25 @@ impl Source {
     }
 }
 
-/// Makes the setting `memoryLimitBytes` part of [`limit`].
-pub(crate) fn set_limit(bytes: u64) {
-    SETTING.store(bytes, Ordering::Relaxed);
+/// Gives the account its limit. The setting `memoryLimitBytes` becomes part of [`limit`].
+pub(crate) fn open_account(setting: Option<u64>) {
+    if let Some(bytes) = setting {
+        SETTING.store(bytes, Ordering::Relaxed);
+    }
+    update_account();
+}
+
+fn update_account() {
+    let bytes = limit().map_or(usize::MAX, |limit| limit.bytes);
+    let is_assigned = assigned_bytes(Some(SETTING.load(Ordering::Relaxed))) < UNLIMITED_BYTES;
+    ACCOUNT.set_limit(kvs_memory::Limit { bytes, assigned_bytes: is_assigned.then_some(bytes) }, unreclaimable_bytes);
 }
 
 /// Reads the sources of [`limit`] again, because a container or a machine can be resized. May block.
 pub(crate) fn refresh_limit() {
     CGROUP_BYTES.store(memory_limit(), Ordering::Relaxed);
     MACHINE_BYTES.store(machine_bytes(), Ordering::Relaxed);
+    update_account();
 }
 
 /// `procfs` refuses a file that lacks one of many other lines, which a sandbox may leave out.
@@ -86,10 +97,11 @@ pub(crate) fn used_bytes() -> [Option<usize>; 3] {
     [status.rssanon, status.vmrss, status.vmhwm].map(|kib| kib.map(|kib| to_size(kib * 1024)))
 }
 
-/// The memory that the process can take before it reaches its [`limit`].
-pub(crate) fn free_bytes() -> usize {
-    let [anonymous, ..] = used_bytes();
-    limit().map_or(usize::MAX, |limit| limit.bytes.saturating_sub(anonymous.unwrap_or(0)))
+/// The memory that the kernel can't take back: the anonymous pages and the page tables. Parsing the whole file would take
+/// several times as long.
+fn unreclaimable_bytes() -> usize {
+    let status = read_to_string("/proc/self/status").unwrap_or_default();
+    ["RssAnon:", "VmPTE:"].into_iter().filter_map(|label| number_after(&status, label)).sum::<usize>() * 1024
 }
 
 /// The fields about memory in `/status`.
@@ -134,10 +146,11 @@ fn path_of<'a>(controller: &str, cgroups: &'a [ProcessCGroup]) -> Option<&'a str
 
 /// The number after `label` in a file.
 fn read_number(file: &Path, label: &str) -> Option<usize> {
-    read_to_string(file)
-        .ok()?
-        .lines()
-        .find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
+    number_after(&read_to_string(file).ok()?, label)
+}
+
+fn number_after(text: &str, label: &str) -> Option<usize> {
+    text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
 }
 
 fn to_size(bytes: u64) -> usize {

@@ -25,6 +25,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use kvs_engine::{Backend, Observer};
+use kvs_memory::{ACCOUNT, caps};
 use kvs_protocol::config::{AWAIT_MEMBERS_VARIABLE, HAS_DATA_VARIABLE};
 use kvs_protocol::group_view::{GroupView, Readiness};
 use kvs_protocol::names::EngineName;
@@ -54,8 +55,8 @@ use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::process_memory;
 use crate::responses::commit_groups::CommitGroups;
+use crate::settings::Settings;
 use crate::settings::queues::{self, Queues};
-use crate::settings::{Settings, programs};
 use crate::shards;
 use crate::shared::Shared;
 use crate::shared::redelivery::Redelivery;
@@ -150,9 +151,8 @@ impl Server {
     /// # Errors
     /// [`ServerError::Listen`], [`ServerError::Io`], and [`ServerError::Configuration`] if a file is invalid.
     pub fn bind(settings: Settings, engine: EngineName, data_dir: &Path) -> Result<Self, ServerError> {
-        if let Some(bytes) = settings.memory_limit_bytes {
-            process_memory::set_limit(bytes);
-        }
+        ACCOUNT.keep(caps::kept(settings.max_value_bytes, settings.replication.is_some()));
+        process_memory::open_account(settings.memory_limit_bytes);
         let write_coalescer = Arc::new(WriteCoalescer::default());
         let at_park = Arc::clone(&write_coalescer);
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -345,8 +345,7 @@ impl Server {
         };
         let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
         let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;
-        let registered_bytes = programs::registered_bytes(settings.memory_bytes(), settings.replication.is_some());
-        handler.waiting().clients.registrations.set_limit(registered_bytes);
+        handler.waiting().clients.registrations.set_limit(caps::registrations(settings.replication.is_some()));
         handler.report_to_scripts(self.state.addr.port());
         let pool = ChosenPool::open(settings.pool, options)?;
         Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))
@@ -404,7 +403,7 @@ impl Server {
         if !settings.needs_authentication() && !addr.ip().is_loopback() {
             tracing::warn!(%addr, "every client that can reach {addr} may read and write without authentication");
         }
-        for warning in [settings.memory_warning(), settings.cache_warning()].into_iter().flatten() {
+        if let Some(warning) = settings.cache_warning() {
             tracing::warn!("{warning}");
         }
     }

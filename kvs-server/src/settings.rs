@@ -342,7 +342,6 @@ impl Settings {
         options.sled_cache_bytes = self.sled_cache_bytes.unwrap_or(options.sled_cache_bytes);
         options.journals = self.journals;
         options.scrub_interval = Some(crate::limits::SCRUB_INTERVAL);
-        options.node_cache_bytes = Some(programs::node_cache_bytes(self.memory_bytes()));
         options.cache = self.engine_cache();
         options
     }
@@ -352,18 +351,6 @@ impl Settings {
         let mut names = queues::parse(self.queues.as_ref()).unwrap_or_default();
         names.extend(self.redelivered().unwrap_or_default());
         Some(Cache { keeps: Some(cache::keep_queues(names)), ..cache })
-    }
-
-    /// The warning for a memory limit that the requests of clients can exceed.
-    pub(crate) fn memory_warning(&self) -> Option<String> {
-        let memory_bytes = self.memory_bytes();
-        let request_bytes = self.limits.in_flight_bytes / 2 * 3;
-        (request_bytes > memory_bytes).then(|| {
-            format!(
-                "requests and open transactions can take {request_bytes} bytes, more than the memory limit of \
-                 {memory_bytes} bytes; lower limits.inFlightBytes, or raise that limit"
-            )
-        })
     }
 
     /// The warning for a cache that covers a named queue.

@@ -40,7 +40,6 @@ fn the_setting_bounds_requests_and_the_defaults_follow_it() {
         Process::start(here.path(), &["--memory-limit-bytes", &LIMIT_BYTES.to_string(), "--max-script-ms=60000"]);
     assert_uses_limit(&server, "setting");
     assert!(!takes_a_value_of_6_mib(&server));
-    assert!(has_line_with(&server.stop(), &["WARN", "lower limits.inFlightBytes"]));
 }
 
 #[test]

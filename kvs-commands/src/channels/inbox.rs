@@ -8,16 +8,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use kvs_memory::{ACCOUNT, caps};
 use kvs_protocol::resp::Version;
 
 use super::unconfirmed::{Span, Unconfirmed};
-use crate::limits::{MAX_HELD_MESSAGE_BYTES, MAX_LAG_BYTES};
+use crate::limits::MAX_LAG_BYTES;
 use crate::rights::Rights;
 
 /// Replaces [`MAX_LAG_BYTES`] while the messages of all subscribers take twice their limit.
 const SHORT_LAG_BYTES: usize = 256 * 1024;
 /// An empty inbox keeps room for this many frames.
 const KEPT_FRAMES: usize = 64;
+/// An inbox asks for memory whenever it has grown by this many frames.
+const CHECKED_FRAMES: usize = 1024;
 
 /// An array of RESP.
 #[derive(Debug)]
@@ -91,6 +94,11 @@ struct State {
 }
 
 impl State {
+    /// Whether the list of frames can't grow. Many stalled subscribers of short messages have lists that exceed the messages.
+    fn lacks_memory(&self) -> bool {
+        (self.frames.len() + 1).is_multiple_of(CHECKED_FRAMES) && !ACCOUNT.has_free(ACCOUNT.kept_bytes() / 2)
+    }
+
     fn push(&mut self, frame: Arc<Frame>, span: Span) {
         match self.unconfirmed.place_for(span) {
             Some(held) => held.push(frame),
@@ -133,7 +141,7 @@ impl Inbox {
 
     /// Whether this inbox has messages while those of all subscribers exceed their limit.
     pub fn holds_scarce_memory(&self) -> bool {
-        self.lock().frames.front().is_some_and(|frame| frame.held_bytes() > MAX_HELD_MESSAGE_BYTES)
+        self.lock().frames.front().is_some_and(|frame| frame.held_bytes() > caps::MESSAGES.bytes())
     }
 
     /// The size of the messages that are not written yet, in bytes.
@@ -171,8 +179,8 @@ impl Inbox {
         if !is_permitted {
             return;
         }
-        let max_bytes = if frame.held_bytes() > 2 * MAX_HELD_MESSAGE_BYTES { SHORT_LAG_BYTES } else { MAX_LAG_BYTES };
-        if state.queued_bytes + state.unread_bytes > max_bytes {
+        let max_bytes = if frame.held_bytes() > 2 * caps::MESSAGES.bytes() { SHORT_LAG_BYTES } else { MAX_LAG_BYTES };
+        if state.queued_bytes + state.unread_bytes > max_bytes || state.lacks_memory() {
             state.loss.get_or_insert(Loss::Lag);
         }
         if state.loss.is_none() {
@@ -255,7 +263,7 @@ mod tests {
         for inbox in inboxes.iter().cycle().take(4 * inboxes.len()) {
             inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Needed::Nothing, Span::default());
         }
-        assert!(held_bytes.load(Ordering::Relaxed) <= 2 * MAX_HELD_MESSAGE_BYTES);
+        assert!(held_bytes.load(Ordering::Relaxed) <= 2 * caps::MESSAGES.bytes());
         assert!(inboxes.iter().all(|inbox| inbox.loss() == Some(Loss::Lag) && inbox.holds_scarce_memory()));
     }
 }

@@ -13,12 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_engine::database::split;
 use kvs_engine::feed::{Cause, Event};
 use kvs_engine::flushes::BEGUN_CHANNEL;
+use kvs_memory::caps;
 
 use super::inbox::{Inbox, Loss, Needed};
 use crate::value::Value;
 
-/// The memory of the remembered keys, in bytes. Beyond it, a sixteenth of them is invalidated.
-const MAX_BYTES: usize = 16 * 1024 * 1024;
 /// What a key takes besides its bytes, and what each of its readers takes.
 const KEY_BYTES: usize = 160;
 const READER_BYTES: usize = 16;
@@ -84,7 +83,7 @@ impl Tracking {
             let readers = table.readers.entry(key).or_default();
             table.bytes += if readers.is_empty() { key_bytes } else { 0 };
             table.bytes += if readers.insert(number) { READER_BYTES } else { 0 };
-            while table.bytes > MAX_BYTES {
+            while table.bytes > caps::TRACKED_KEYS.bytes() {
                 let keys: Vec<_> = table.readers.keys().take(table.readers.len().div_ceil(16)).cloned().collect();
                 keys.iter().for_each(|key| table.invalidate(courier, key, false));
             }
@@ -170,7 +169,7 @@ mod tests {
         tracking.begin(1, Receiver::Subscriber(1), None);
         tracking.remember(&invalidated, 1, (0..120_000).map(|number| format!("key/{number}").into_bytes()));
         let table = tracking.lock();
-        assert!(table.bytes <= MAX_BYTES && invalidated.get() > 0);
+        assert!(table.bytes <= caps::TRACKED_KEYS.bytes() && invalidated.get() > 0);
         assert_eq!(table.readers.len() + invalidated.get(), 120_000);
     }
 }

@@ -4,12 +4,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use kvs_memory::caps;
+
 use super::script::Script;
 
 /// Applications have at most hundreds of scripts, unless they write their arguments into the source.
 const MAX_SCRIPTS: usize = 5000;
-/// The limit of source and bytecode together.
-const MAX_BYTES: usize = 32 << 20;
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -37,7 +37,8 @@ impl Cache {
         self.uses += 1;
         self.bytes += script.bytes();
         self.entries.insert(script.digest().to_owned(), Entry { script, last_use: self.uses });
-        while (self.entries.len() > MAX_SCRIPTS || self.bytes > MAX_BYTES)
+        while (self.entries.len() > MAX_SCRIPTS || self.bytes > caps::SCRIPTS.bytes())
+            && self.entries.len() > 1
             && let Some(oldest) = self.entries.values().min_by_key(|entry| entry.last_use)
         {
             let oldest = Arc::clone(&oldest.script);
@@ -76,8 +77,8 @@ mod tests {
     #[test]
     fn the_bytes_are_bounded_and_counted_once() {
         let mut cache = Cache::default();
-        [0, 1, 2, 2].into_iter().for_each(|name| cache.insert(script(name, MAX_BYTES / 2)));
-        assert_eq!(cache.size(), (2, MAX_BYTES));
+        [0, 1, 2, 2].into_iter().for_each(|name| cache.insert(script(name, caps::SCRIPTS.bytes() / 2)));
+        assert_eq!(cache.size(), (2, caps::SCRIPTS.bytes()));
         assert!(cache.get("0").is_none() && cache.get("1").is_some());
     }
 }

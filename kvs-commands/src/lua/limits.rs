@@ -5,15 +5,14 @@
 
 use std::cell::Cell;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use kvs_memory::caps;
 use mlua::Lua;
 
 use crate::value::Failure;
 
-/// Applies separately to the Lua heap, the reply, the arguments of a command and the output of a codec.
-pub(super) const MAX_MEMORY_BYTES: usize = 64 << 20;
 /// The nesting of JSON and MessagePack. The codecs recurse, on a stack of 2 MiB.
 pub(super) const MAX_CODEC_DEPTH: usize = 128;
 /// The values that a codec returns at once, as in Redis.
@@ -51,16 +50,29 @@ pub(super) struct Guard {
     created: Instant,
     /// Nanoseconds after `created`.
     deadline_ns: AtomicU64,
+    memory_bytes: AtomicUsize,
     exceeded: OnceLock<Failure>,
 }
 
 impl Guard {
     pub(super) fn new(time_limit: Duration) -> Self {
-        Self { time_limit, created: Instant::now(), deadline_ns: AtomicU64::new(u64::MAX), exceeded: OnceLock::new() }
+        Self {
+            time_limit,
+            created: Instant::now(),
+            deadline_ns: AtomicU64::new(u64::MAX),
+            memory_bytes: caps::AMPLE_SCRIPT_BYTES.into(),
+            exceeded: OnceLock::new(),
+        }
     }
 
-    /// Starts the time of a script.
+    /// The limit that applies separately to the Lua heap, the reply, the arguments of a command and the output of a codec.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.memory_bytes.load(Relaxed)
+    }
+
+    /// Starts the time of a script, and sets its memory.
     pub(super) fn start(&self) {
+        self.memory_bytes.store(caps::running_script(), Relaxed);
         let deadline = self.created.elapsed() + self.time_limit;
         self.deadline_ns.store(u64::try_from(deadline.as_nanos()).unwrap_or(u64::MAX), Relaxed);
     }
@@ -84,7 +96,7 @@ impl Guard {
 
     /// Fails if the script may not hold `bytes` outside of the Lua heap.
     pub(super) fn check_size(&self, bytes: usize) -> mlua::Result<()> {
-        if bytes > MAX_MEMORY_BYTES { Err(self.exceed(Limit::Memory)) } else { Ok(()) }
+        if bytes > self.memory_bytes() { Err(self.exceed(Limit::Memory)) } else { Ok(()) }
     }
 
     /// Appends to the output of a codec, within the memory limit.
@@ -113,12 +125,15 @@ impl Guard {
 
     /// Like [`abort`](Self::abort), for a limit of the interpreter.
     pub(super) fn exceed(&self, limit: Limit) -> mlua::Error {
-        let advice =
-            if matches!(limit, Limit::Time) { "; the server's setting maxScriptMs sets this limit" } else { "" };
+        let advice = match limit {
+            Limit::Time => "; the server's setting maxScriptMs sets this limit",
+            Limit::Memory if self.memory_bytes() < caps::AMPLE_SCRIPT_BYTES => "; raise the server's memory limit",
+            _ => "",
+        };
         let limit = match limit {
             Limit::Nesting => format!("nesting limit of {MAX_CODEC_DEPTH} levels in JSON and MessagePack"),
             Limit::Time => format!("time limit of {} ms", self.time_limit.as_millis()),
-            Limit::Memory => format!("memory limit of {} MiB", MAX_MEMORY_BYTES >> 20),
+            Limit::Memory => format!("memory limit of {} MiB", self.memory_bytes() >> 20),
             Limit::Recursion => "recursion limit of 20000 calls, or 200 through built-in functions".to_owned(),
             Limit::Search => "search limit of 2^28 for the length of a string times that of its pattern".to_owned(),
         };

@@ -6,20 +6,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_memory::caps;
 use kvs_protocol::ErrorCode;
 use mlua::{Error, Function, Lua, LuaOptions, MultiValue, StdLib, Table, Value as LuaValue};
 
 use super::commands::Commands;
 use super::errors::{self, Failures};
 use super::library::{self, Call, Functions};
-use super::limits::{Guard, Limit, MAX_MEMORY_BYTES};
+use super::limits::{Guard, Limit};
 use super::reply::Converter;
 use super::script::Script;
 use super::{bit, cjson, cmsgpack, compiler, random, redis, stack, structs};
 use crate::value::{Failure, Value};
-
-/// A state with a larger heap is replaced. This frees the garbage, and bounds the functions of past scripts.
-const MAX_IDLE_BYTES: usize = 16 << 20;
 
 /// The functions that only the prelude calls.
 const INTERNALS: Functions = &[
@@ -78,7 +76,7 @@ impl State {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> Result<Value, Failure> {
         self.guard.start();
-        let max_bytes = self.lua.used_memory() + MAX_MEMORY_BYTES;
+        let max_bytes = self.lua.used_memory() + self.guard.memory_bytes();
         let function = self.prepare(script, keys, args);
         let reply = function.and_then(|function| self.execute(script, function, max_bytes, call));
         let reply = reply.map_err(|error| errors::message_of(&self.guard, &error).map_or(error, Error::runtime));
@@ -88,8 +86,9 @@ impl State {
         }
     }
 
+    /// A new state has no garbage, and none of the functions of past scripts.
     pub(super) fn is_worth_keeping(&self) -> bool {
-        self.lua.used_memory() <= MAX_IDLE_BYTES
+        self.lua.used_memory() <= caps::IDLE_INTERPRETER.bytes()
     }
 
     fn prepare(&mut self, script: &Script, keys: &[&[u8]], args: &[&[u8]]) -> mlua::Result<Function> {

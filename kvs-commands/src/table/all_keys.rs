@@ -1,8 +1,13 @@
 //! Implements the commands that may visit every key of a database. Other clients are served meanwhile. Each takes effect
 //! at one moment, except `SCAN`.
 
+use std::cell::{Cell, RefCell};
+use std::sync::{PoisonError, RwLock};
+
 use kvs_engine::{Cursor, Kind, Listing};
+use kvs_memory::Loan;
 use kvs_protocol::ErrorCode;
+use kvs_protocol::resp::Pattern;
 
 use super::collections::{DEFAULT_COUNT, ELEMENT_BYTES, ScanOptions, cursor, page};
 use super::random_key::{self, RandomKey};
@@ -45,22 +50,53 @@ fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `KEYS pattern`.
 fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
+    /// Several listings can each take a part of the free memory, and all fail. Each then runs again, alone.
+    static RUNNING: RwLock<()> = RwLock::new(());
+
     let pattern = args.pattern()?;
-    let matcher = pattern.matcher();
-    let memory_bytes = host.reply_memory_bytes();
-    let listing = Listing {
-        database: args.database,
-        prefix: &pattern.prefix(),
-        is_wanted: &|key| matcher.matches(key),
-        fits: &|count, bytes| {
-            bytes + count * FRAMING_BYTES <= KEYS_BYTES && bytes + count * ELEMENT_BYTES <= memory_bytes
-        },
+    let list = || list_keys(host, args.database, &pattern);
+    let beside_others = RUNNING.read().unwrap_or_else(PoisonError::into_inner);
+    let mut listed = list()?;
+    drop(beside_others);
+    if let Err(TooManyKeys::ForFreeMemory) = listed {
+        let _alone = RUNNING.write().unwrap_or_else(PoisonError::into_inner);
+        listed = list()?;
+    }
+
+    listed.map(Value::strings).map_err(|cause| match cause {
+        TooManyKeys::ForReply => {
+            let limit_bytes = KEYS_BYTES.min(host.reply_memory_bytes());
+            Failure::too_large(format_args!("the matching keys take more than {limit_bytes} bytes; use SCAN"))
+        }
+        TooManyKeys::ForFreeMemory => Failure::too_large(
+            "the matching keys take more than the free memory; use SCAN, or raise the server's memory limit",
+        ),
+    })
+}
+
+#[derive(Clone, Copy)]
+enum TooManyKeys {
+    ForReply,
+    ForFreeMemory,
+}
+
+fn list_keys(
+    host: &dyn Host,
+    database: u8,
+    pattern: &Pattern,
+) -> Result<std::result::Result<Vec<Vec<u8>>, TooManyKeys>> {
+    let (loan, cause) = (RefCell::new(Loan::default()), Cell::new(TooManyKeys::ForReply));
+    let fits = |count: usize, bytes: usize| {
+        let memory_bytes = bytes + count * ELEMENT_BYTES;
+        if bytes + count * FRAMING_BYTES > KEYS_BYTES || memory_bytes > host.reply_memory_bytes() {
+            return false;
+        }
+        loan.borrow_mut().grow_for_reply(memory_bytes).inspect_err(|_| cause.set(TooManyKeys::ForFreeMemory)).is_ok()
     };
 
-    host.list_at_once(listing)?.map(Value::strings).ok_or_else(|| {
-        let limit_bytes = KEYS_BYTES.min(memory_bytes);
-        Failure::too_large(format_args!("the matching keys take more than {limit_bytes} bytes; use SCAN"))
-    })
+    let matcher = pattern.matcher();
+    let listing = Listing { database, prefix: &pattern.prefix(), is_wanted: &|key| matcher.matches(key), fits: &fits };
+    Ok(host.list_at_once(listing)?.ok_or(cause.get()))
 }
 
 /// `RANDOMKEY`.

@@ -177,9 +177,9 @@ fn getex(draft: &mut Draft, mut args: Args) -> Result<Value> {
 fn mget(draft: &mut Draft, args: Args) -> Result<Value> {
     let value_of = |held: Option<Held>| held.filter(|held| held.kind == Kind::String).map(|held| held.value);
     let mut values = Vec::new();
-    let mut bytes = 0;
+    let (mut bytes, mut loan) = (0, kvs_memory::Loan::default());
     for key in args.keys() {
-        Failure::check_reply(bytes, draft.scripts.program_limits())?;
+        Failure::check_reply(bytes, draft.scripts.program_limits(), &mut loan)?;
         let value = draft.get(&key).map(value_of);
         bytes += value.iter().flatten().map(Vec::len).sum::<usize>();
         values.push(value.map_or_else(Value::Error, Value::bytes_or_nil));

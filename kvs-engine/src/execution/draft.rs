@@ -28,6 +28,8 @@ use std::collections::BTreeSet;
 use std::hash::Hasher as _;
 use std::sync::Arc;
 
+use kvs_memory::Loan;
+
 use siphasher::sip::SipHasher13;
 
 use changes::Changes;
@@ -110,6 +112,8 @@ pub struct Draft<'a> {
     pub(crate) request: Request,
     /// The writes of watched keys.
     pub stamps: DraftStamps,
+    /// The memory for storing the changes of a large request.
+    pub(crate) loan: Loan,
     /// `None` if the source hides no key.
     flushes: Option<Arc<Flushes>>,
     may_use_reserve: bool,
@@ -148,6 +152,8 @@ pub(crate) struct Request {
     is_over_budget: bool,
     /// The memory of the elements that the running command has loaded, in bytes.
     result_bytes: usize,
+    /// The memory for encoding these elements.
+    result_loan: Loan,
     /// Whether the request has written the pages of a string.
     has_paged_string: bool,
     /// Whether it has stored a whole value in such pages.
@@ -212,6 +218,7 @@ impl<'a> Draft<'a> {
             upkeep: Upkeep::default(),
             request: Request::default(),
             stamps: DraftStamps::default(),
+            loan: Loan::default(),
             flushes: None,
             may_use_reserve: false,
             adds_trash: true,
@@ -275,7 +282,13 @@ impl<'a> Draft<'a> {
     /// Counts the memory of an element before it is loaded.
     pub(crate) fn count_result(&mut self, bytes: usize) -> Result<()> {
         self.request.result_bytes = self.request.result_bytes.saturating_add(bytes);
-        check(Measure::ReplyInMemory, self.request.result_bytes, self.request.limits.result_bytes)
+        let (what, bytes) = (Measure::ReplyInMemory, self.request.result_bytes);
+        check(what, bytes, self.request.limits.result_bytes)?;
+        self.request.result_loan.grow_for_reply(bytes).map_err(|limit_bytes| Error::TooLarge {
+            what,
+            bytes,
+            limit_bytes,
+        })
     }
 
     /// The time of the request, in milliseconds since 1970.
@@ -532,8 +545,8 @@ impl<'a> Draft<'a> {
     }
 
     fn check_memory(&mut self, footprint: &Footprint) -> Result<()> {
-        let Some(budget) = &mut self.request.budget else { return Ok(()) };
-        budget.check(footprint).inspect_err(|error| self.request.failure = Some(error.clone()))
+        let Some(budget) = self.request.budget else { return Ok(()) };
+        budget.check(footprint, &mut self.loan).inspect_err(|error| self.request.failure = Some(error.clone()))
     }
 
     /// Runs `work`, and undoes its changes if it fails.
@@ -859,7 +872,7 @@ mod tests {
         let removed = [3, 4].map(|count| {
             let mut source = |_: &[u8], wants_value| long_values(b"expired", wants_value);
             let mut draft = Draft::new(&mut source, Limits::default(), 1);
-            draft.set_memory_budget(Some(MemoryBudget::new(|it| 100 * it.removals, 100, || 300)));
+            draft.set_memory_budget(Some(MemoryBudget::new(|it| if it.removals > 3 { usize::MAX } else { 100 }, 100)));
             assert_eq!((0..count).all(|key| draft.peek(&[key]).is_ok()), draft.check_final_size().is_ok());
             draft.finish().ok().map(|effects| effects.changes.len())
         });

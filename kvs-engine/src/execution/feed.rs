@@ -16,7 +16,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 pub use super::cause::Cause;
 pub use event::Event;
-pub(crate) use history::HISTORY_BYTES;
 pub use history::{Entry, Position, Reading};
 pub use watches::{RunningWatch, WatchedKeys, Watches};
 
@@ -277,7 +276,7 @@ mod tests {
         let feed = Feed::default();
         feed.append_entry("group", 1, Vec::new());
         let start = feed.position().unwrap();
-        feed.append_entry("group", 2, vec![set("a", HISTORY_BYTES)]);
+        feed.append_entry("group", 2, vec![set("a", kvs_memory::caps::HISTORY.bytes())]);
         let middle = changes(&feed, &start).unwrap().remove(0).0;
         feed.append_entry("group", 3, vec![set("b", 1)]);
         assert_eq!(changes(&feed, &start), None);

@@ -16,6 +16,8 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use kvs_memory::Loan;
+
 pub use history::History;
 use history::{KeyStep, Step};
 use paged_strings::PagedStrings;
@@ -147,6 +149,8 @@ pub struct Round {
     pub cache_update: CacheUpdate,
     /// To be committed if the round is kept, also if it has no change.
     pub permit: Permit,
+    /// The memory for storing the changes. Keep it until they are stored.
+    pub loan: Loan,
     /// The flush that the round begins. It then has no other request.
     pub flush: Option<Flush>,
     /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
@@ -301,6 +305,7 @@ impl<'d, 'w> Running<'d, 'w> {
         let has_missed = draft.has_missed();
         let upkeep_keys = draft.upkeep_keys();
         let permit = Permit::of_round(std::mem::take(&mut draft.stamps), written);
+        let loan = std::mem::take(&mut draft.loan);
         let Sealed { changes, heads, update: cache_update } = draft.seal();
         debug_assert!(changes.is_sorted_by(|(one, _), (next, _)| one < next), "the changed keys ascend strictly");
 
@@ -310,6 +315,6 @@ impl<'d, 'w> Running<'d, 'w> {
                 silent_keys.push(key);
             }
         }
-        Round { ran, changes, history, silent_keys, upkeep_keys, cache_update, permit, flush, has_missed, panic }
+        Round { ran, changes, history, silent_keys, upkeep_keys, cache_update, permit, loan, flush, has_missed, panic }
     }
 }

@@ -6,6 +6,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use kvs_memory::{ACCOUNT, caps};
+
 use super::background::Background;
 use super::checkpoint::Start;
 use super::checkpoint::checkpointer::Checkpointer;
@@ -34,7 +36,7 @@ use crate::interface::stats::Stats;
 use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
-use crate::pages::node_cache::{DEFAULT_BYTES, NodeCache};
+use crate::pages::node_cache::NodeCache;
 use crate::system::sync::atomic::{AtomicU64, Ordering};
 use crate::system::sync::{Arc, Lock as _, Mutex, StdArc};
 use crate::system::threads::Service;
@@ -89,7 +91,7 @@ impl Core {
             flushes: Arc::default(),
         };
         let headroom = |cache| Headroom::new(cache, Arc::clone(&log), Arc::clone(&usage), options.segment_bytes);
-        let cache_bytes = options.node_cache_bytes.unwrap_or(DEFAULT_BYTES);
+        let cache_bytes = options.node_cache_bytes.unwrap_or_else(|| caps::HOT_KEYS.under(ACCOUNT.assigned_bytes()));
         let writer = Arc::new(Writer {
             nodes: StdArc::new(NodeCache::new(cache_bytes, cold::read_ahead(&reader))),
             headroom: options.cache.clone().map(headroom),

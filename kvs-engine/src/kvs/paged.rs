@@ -3,13 +3,15 @@
 //! Invariant: a batch changes the index under the locks of all its shards, and each change of a page also changes the
 //! head. So the pages belong to a head as long as the index names that head.
 
+use kvs_memory::caps;
+
 use super::cold;
 use super::index::KeyHash;
 use super::mutate::Writer;
 use super::read::Found;
 use crate::error::Result;
 use crate::execution::draft::{Content, Draft, Held, Writing};
-use crate::execution::feed::{Event, HISTORY_BYTES, WatchedKeys};
+use crate::execution::feed::{Event, WatchedKeys};
 use crate::interface::limits::Limits;
 use crate::pages::node_cache::NodeCache;
 use crate::system::sync::StdArc;
@@ -48,7 +50,7 @@ pub(super) fn join_events(writer: &Writer, watched: &WatchedKeys, events: &mut [
         if let Event::Change { key, held: Some(held), .. } = event
             && held.is_paged()
             && watched.contains(key)
-            && joined_bytes < HISTORY_BYTES
+            && joined_bytes < caps::HISTORY.bytes()
             && let Ok((Some(string), _)) = find_joined(writer, key)
         {
             debug_assert_eq!(string.string_length(), held.string_length(), "the store has the bytes of the event");

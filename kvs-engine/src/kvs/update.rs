@@ -141,7 +141,7 @@ impl Updater {
         let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, cache_update, permit, panic, .. } =
+        let Round { ran, changes, history, cache_update, permit, loan: _loan, panic, .. } =
             self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
                 self.serve_clients(&mut draft, Writing::Patches);
                 Round::run(draft, &feed.write_rules, watchers, works, admit, is_late)

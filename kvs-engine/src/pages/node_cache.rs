@@ -14,14 +14,14 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
+use kvs_memory::caps;
+
 use self::cached::Totals;
 pub(crate) use self::cached::{Cached, ChangedNodes, Step, Version};
 pub(crate) use self::resident_budget::ResidentBudget;
 use crate::pages::journal::Journal;
 use crate::system::sync::Lock as _;
 
-/// The size of a store's cache by default.
-pub(crate) const DEFAULT_BYTES: usize = 128 * 1024 * 1024;
 /// A collection gives up the excess and this part of the cache at once.
 const SHED_PARTS: usize = 32;
 /// The journal of a collection is retired after this time without a change.
@@ -56,7 +56,7 @@ impl NodeCache {
 
     /// The memory that the residents leave for nodes and journals.
     fn own_limit_bytes(&self) -> usize {
-        self.limit_bytes - self.residents.used_bytes()
+        caps::now(self.limit_bytes).saturating_sub(self.residents.used_bytes())
     }
 
     pub(crate) fn get(&self, id: u128) -> Option<Shared> {

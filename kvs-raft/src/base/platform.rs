@@ -46,7 +46,12 @@ pub(crate) use blocking as read_disk;
 
 /// Runs a long computation on another thread, so that it does not delay heartbeats.
 pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("the computation does not panic")
+    let job = || {
+        let result = work();
+        kvs_memory::ACCOUNT.end_job();
+        result
+    };
+    tokio::task::spawn_blocking(job).await.expect("the computation does not panic")
 }
 
 /// Returns a function that measures the time since this call, within a computation.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_engine::{Content, Kind, Permit, WriteRules};
+use kvs_memory::caps;
 
 use crate::execution::collect::Changes;
+use crate::requests::turns::LARGE_BYTES;
 
-/// The leader begins no round while the overlay has this many bytes, which limits its memory, or this many rounds,
-/// which limits the time of a read.
-const MAX_BYTES: usize = 32 * 1024 * 1024;
+/// The leader begins no round while the overlay is at its cap, or has this many rounds, which limits the time of a read.
 const MAX_ROUNDS: usize = 1024;
 /// It also waits for this many keys, and for one entry of this size. Applying them takes much memory, which the next
 /// request would count as free before, and as used meanwhile.
@@ -61,7 +61,7 @@ impl Overlay {
         is_applied: Arc<AtomicBool>,
     ) {
         rules.commit_unstored(permit);
-        if !changes.all().is_empty() || bytes >= LARGE_ENTRY_BYTES {
+        if !changes.all().is_empty() || bytes >= LARGE_BYTES {
             self.keys += changes.all().len();
             self.bytes += bytes;
             self.has_collections |=
@@ -103,7 +103,7 @@ impl Overlay {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= MAX_BYTES
+        self.bytes >= caps::UNAPPLIED_ROUNDS.bytes()
             || self.layers.len() >= MAX_ROUNDS
             || self.keys >= MAX_KEYS
             || self.layers.back().is_some_and(|layer| layer.bytes >= LARGE_ENTRY_BYTES)

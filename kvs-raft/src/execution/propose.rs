@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::requests::programs::Programs;
 use kvs_engine::{Error, Result, Work};
+use kvs_memory::Loan;
 use openraft::Instant as _;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -24,6 +25,7 @@ use crate::execution::awaited_reports::AwaitedReports;
 use crate::execution::damaged_keys::run_round;
 use crate::execution::overlay::Overlay;
 use crate::execution::round::Round;
+use crate::execution::value_loans::{Decision, ValueLoans};
 use crate::node::Node;
 use crate::requests::pending::PendingBatch;
 use crate::storage::proposal::Proposal;
@@ -47,6 +49,7 @@ pub(crate) struct Proposer {
     /// The term in which this leader has appended a seal.
     sealed_in: Option<u64>,
     reports: AwaitedReports,
+    value_loans: ValueLoans,
 }
 
 impl Proposer {
@@ -58,6 +61,7 @@ impl Proposer {
             was_quick: true,
             sealed_in: None,
             reports: AwaitedReports::default(),
+            value_loans: ValueLoans::default(),
         }
     }
 
@@ -73,7 +77,11 @@ impl Proposer {
 
     /// Runs one round, and returns the requests that don't fit into it to the queue. The requests of the round complete
     /// when this member has applied its entry. Returns them as the error if the round is not possible now.
-    pub(crate) async fn propose(&mut self, term: u64, batch: PendingBatch) -> std::result::Result<(), PendingBatch> {
+    pub(crate) async fn propose(
+        &mut self,
+        term: u64,
+        mut batch: PendingBatch,
+    ) -> std::result::Result<(), PendingBatch> {
         self.overlay.trim(term);
         let ownership = Arc::clone(&self.node.frontend.store.ownership);
         if self.sealed_in == Some(term) && ownership.sealed_for().is_none() {
@@ -90,6 +98,14 @@ impl Proposer {
         let node = Arc::clone(&self.node);
         let _fixed_counts = node.round_lock.lock().await;
         let Some(_turn) = ownership.turn.try_lock().ok().filter(|_| !self.overlay.is_full()) else { return Err(batch) };
+        let loan = match self.value_loans.decide(&mut batch, &node.frontend.queue) {
+            Decision::Run(loan) => loan,
+            Decision::Wait => return Err(batch),
+            Decision::Refuse(error) => {
+                batch.fail(&error);
+                return Ok(());
+            }
+        };
         let (mut batch, round) = self.run(batch).await;
         self.was_quick = round.as_ref().is_ok_and(|round| round.took < QUICK_TIME);
         match round {
@@ -102,7 +118,7 @@ impl Proposer {
                     .inspect(|lane| self.node.frontend.queue.put_last(*lane));
                 batch.record_round(&round.results, &round.have_effects);
                 if self.needs_entry(term, &batch, &round) {
-                    return self.append(term, batch, round).await;
+                    return self.append(term, batch, round, loan).await;
                 }
                 self.node.frontend.store.feed.write_rules.commit_unstored(round.permit);
                 batch.release_reads();
@@ -154,8 +170,14 @@ impl Proposer {
     }
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
-    async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, cache_update, permit, flush, flush_note, proposal, seals, .. }) =
+    async fn append(
+        &mut self,
+        term: u64,
+        batch: PendingBatch,
+        round: Round,
+        values_loan: Loan,
+    ) -> std::result::Result<(), PendingBatch> {
+        let (node, Round { results, changes, cache_update, permit, loan, flush, flush_note, proposal, seals, .. }) =
             (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
@@ -172,6 +194,7 @@ impl Proposer {
         let proposed = sent.clone();
         let (refuse, mut refused) = tokio::sync::oneshot::channel();
         let callback = Callback(Box::new(move |result: ClientWriteResult<Types>| {
+            drop((loan, values_loan));
             applied.store(result.is_ok(), Ordering::Release);
             drop(flush);
             match (result, sent.take()) {

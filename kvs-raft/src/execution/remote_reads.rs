@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! * the reads of one client run in their order;
-//! * while the unsent results exceed [`MAX_BYTES`], further reads wait in the queue.
+//! * while the unsent results exceed [their cap](FORWARDED), further reads wait in the queue.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use futures::Stream;
 use kvs_engine::lanes::Lane;
 use kvs_engine::{Complete, Completion, Error, Outcome, Result, Work};
+use kvs_memory::caps::FORWARDED;
 use tokio::sync::Notify;
 
 use crate::base::lock::Lock as _;
@@ -25,9 +26,6 @@ use crate::peers::{Reads, Response};
 use crate::requests::pending::Origin;
 use crate::requests::programs::Programs;
 use crate::storage::wire_result::WireResult;
-
-/// Enough results to keep a connection busy during one commit.
-const MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// The leader's end of one connection. Both ends number its reads from 0.
 #[derive(Default)]
@@ -154,7 +152,7 @@ impl Complete for ClientReads {
 
     fn has_memory(&self) -> bool {
         let unsent = self.results.unsent.locked();
-        unsent.has_ended || unsent.complete_bytes + unsent.charged_bytes < MAX_BYTES
+        unsent.has_ended || unsent.complete_bytes + unsent.charged_bytes < FORWARDED.bytes()
     }
 
     fn charge(&self, number: u64, bytes: usize) {

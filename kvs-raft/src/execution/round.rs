@@ -12,6 +12,7 @@ use kvs_engine::feed::Event;
 use kvs_engine::{
     Admission, CacheUpdate, Content, Error, Measure, Operation, Outcome, Permit, Ran, Result, Work, Writing, deadline,
 };
+use kvs_memory::Loan;
 use kvs_protocol::archive::Lead;
 use kvs_protocol::channels::{LEAD_NOTE, UPKEEP};
 
@@ -41,6 +42,7 @@ pub(crate) struct Round {
     pub(crate) changes: Changes,
     pub(crate) cache_update: CacheUpdate,
     pub(crate) permit: Permit,
+    pub(crate) loan: Loan,
     /// Set if the round begins a flush.
     pub(crate) flush: Option<UnappliedFlush>,
     /// The entry that marks that flush, before its own.
@@ -138,13 +140,14 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        let kvs_engine::Round { cache_update, permit, .. } = round;
+        let kvs_engine::Round { cache_update, permit, loan, .. } = round;
         Ok(Self {
             results,
             have_effects,
             changes,
             cache_update,
             permit,
+            loan,
             flush,
             flush_note,
             proposal,

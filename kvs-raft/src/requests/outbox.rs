@@ -1,6 +1,6 @@
 //! `Outbox` holds the results of the requests that one connection has forwarded, until the leader has sent them.
 //!
-//! Invariant: while the results exceed [`MAX_BYTES`], the connection's further requests wait in the queue. They run in
+//! Invariant: while the results exceed [their cap](FORWARDED), the connection's further requests wait in the queue. They run in
 //! their order, so the results that fill the outbox never wait for one of these requests.
 
 use std::collections::VecDeque;
@@ -9,14 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_engine::lanes::Lane;
 use kvs_engine::{Complete, Outcome, Result};
+use kvs_memory::caps::FORWARDED;
 use tokio::sync::Notify;
 
 use crate::base::lock::Lock as _;
 use crate::storage::receipts::Ticket;
 use crate::storage::wire_result::WireResult;
 
-/// Enough results to keep a connection busy during one commit.
-const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Results of this size are sent without waiting for the rest of their message.
 const PART_BYTES: usize = 256 * 1024;
 
@@ -107,7 +106,7 @@ impl Complete for Outbox {
     }
 
     fn has_memory(&self) -> bool {
-        self.connection.is_none() || self.has_ended() || self.state.locked().bytes < MAX_BYTES
+        self.connection.is_none() || self.has_ended() || self.state.locked().bytes < FORWARDED.bytes()
     }
 
     fn charge(&self, number: u64, bytes: usize) {

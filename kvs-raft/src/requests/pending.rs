@@ -14,7 +14,7 @@ use crate::base::tasks::Instant;
 use crate::requests::busy::{BusyGuard, Counters, WrittenKeys};
 use crate::requests::open_reads::{OpenRead, OpenReads};
 use crate::requests::outbox::Outbox;
-use crate::requests::turns::{LARGE_BYTES, Turn, Turns};
+use crate::requests::turns::{Turn, Turns};
 use crate::storage::receipts::{Fate, Ticket};
 
 /// Maximum number of requests in a batch.
@@ -41,7 +41,7 @@ pub(super) struct Waiter {
     is_charged: bool,
     /// Whether the request has run in the round that is in flight, and has had no effect.
     is_harmless: bool,
-    /// The turn of a large request that has left the queue.
+    /// The turn of a request that has left the queue.
     turn: Option<Turn>,
     /// Set while a follower forwards this read without a receipt.
     open_read: Option<OpenRead>,
@@ -94,15 +94,18 @@ impl Waiter {
         matches!(self.origin, Origin::Forwarded(..))
     }
 
-    /// Whether the request may leave the queue. A large one then has a turn.
+    /// Whether the request may leave the queue. That of a client then has a turn.
     fn may_run(&mut self, turns: &Turns, open_reads: &OpenReads) -> bool {
-        let bytes = self.completion.expected_bytes();
         let follows_open_read = self.completion.lane().is_some_and(|lane| open_reads.hold(lane.id(), &self.work));
         if follows_open_read || !self.completion.has_memory() {
             return false;
         }
-        self.turn = (bytes >= LARGE_BYTES).then(|| turns.take(bytes)).flatten();
-        bytes < LARGE_BYTES || self.turn.is_some()
+        // A forwarded request has had its turn on the follower, and the member's own requests never wait for clients.
+        if self.is_forwarded() || self.completion.lane().is_none() {
+            return true;
+        }
+        self.turn = turns.take(self.completion.expected_bytes());
+        self.turn.is_some()
     }
 
     /// The lane of a client's request that only reads the keys that it names.

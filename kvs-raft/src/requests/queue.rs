@@ -5,7 +5,7 @@
 //! batch completes, times out, or is requeued. The queue also holds the confirmations that wait for their heartbeat.
 //!
 //! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
-//! has no memory for their results, behind a large request that waits for its [turn](super::turns), and behind an
+//! has no memory for their results, behind a request that waits for its [turn](super::turns), and behind an
 //! [open read](super::open_reads).
 
 use std::collections::VecDeque;

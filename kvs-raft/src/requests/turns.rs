@@ -1,17 +1,22 @@
-//! `Turns` limits the large requests that a member has proposed or forwarded at once. The others stay in the queue, where
-//! the small requests of other lanes pass them.
+//! `Turns` limits the requests that a member has proposed or forwarded at once, because the leader holds copies of them.
+//! The others stay in the queue. Large requests have a limit of their own, so the small ones of other lanes pass them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use kvs_memory::caps::FORWARDED;
+
 /// A request is large if it and its result are expected to have this many bytes.
 pub(crate) const LARGE_BYTES: usize = 64 * 1024;
-/// A large request waits while others of this size are on their way.
-const MAX_BYTES: usize = 4 * 1024 * 1024;
+/// The memory that the leader needs for a request besides its bytes.
+const REQUEST_BYTES: usize = 384;
 
-/// The expected bytes of the large requests that are on their way.
+/// The expected bytes of the requests that are on their way.
 #[derive(Default)]
-pub(crate) struct Turns(Arc<AtomicUsize>);
+pub(crate) struct Turns {
+    small_bytes: Arc<AtomicUsize>,
+    large_bytes: Arc<AtomicUsize>,
+}
 
 /// The turn of one request, which ends when this value is dropped.
 pub(crate) struct Turn {
@@ -20,11 +25,13 @@ pub(crate) struct Turn {
 }
 
 impl Turns {
-    /// `None` if the request must wait. That does not depend on its size, so the turns go in the order of the queue.
-    pub(crate) fn take(&self, bytes: usize) -> Option<Turn> {
-        (self.0.load(Ordering::Relaxed) < MAX_BYTES).then(|| {
-            self.0.fetch_add(bytes, Ordering::Relaxed);
-            Turn { total_bytes: Arc::clone(&self.0), bytes }
+    /// `None` if the request must wait. That depends only on its kind, so the turns go in the order of the queue.
+    pub(crate) fn take(&self, expected_bytes: usize) -> Option<Turn> {
+        let total_bytes = if expected_bytes < LARGE_BYTES { &self.small_bytes } else { &self.large_bytes };
+        (total_bytes.load(Ordering::Relaxed) < FORWARDED.bytes()).then(|| {
+            let bytes = REQUEST_BYTES + expected_bytes;
+            total_bytes.fetch_add(bytes, Ordering::Relaxed);
+            Turn { total_bytes: Arc::clone(total_bytes), bytes }
         })
     }
 }
@@ -50,7 +57,8 @@ mod tests {
     fn small_requests_pass_the_large_ones_of_other_lanes_only() {
         simulate(0, async {
             let (queue, lanes) = (Queue::default(), [(); 2].map(|()| Arc::new(Outbox::default())));
-            for (lane, key, bytes) in [(0, "a", MAX_BYTES), (0, "b", MAX_BYTES), (0, "c", 0), (1, "d", 0)] {
+            let large = FORWARDED.bytes();
+            for (lane, key, bytes) in [(0, "a", large), (0, "b", large), (0, "c", 0), (1, "d", 0)] {
                 let completion = Completion::new(Arc::clone(&lanes[lane]) as _, lanes[lane].add()).expecting(bytes);
                 queue.push(Work::Operation(Operation::Get { key: key.into() }), Origin::Local, completion);
             }

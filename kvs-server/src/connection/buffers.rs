@@ -178,13 +178,14 @@ impl Buffers {
     }
 
     /// Reserves the additional memory that the input buffer needs for the next read. Returns `false` if the memory pool
-    /// has no room.
-    pub(super) fn reserve_input(&mut self, may_overdraw: bool) -> bool {
+    /// has no room. A JSON client, which can handle the error `busy`, overdraws only for a request that could never fit.
+    pub(super) fn reserve_input(&mut self, accepts_requests: bool) -> bool {
         let (held_bytes, needed_bytes) = (self.reader.capacity_bytes(), self.reader.buffer().capacity_needed_bytes());
         if needed_bytes <= held_bytes {
             return true;
         }
         let used_bytes = self.used_bytes() - held_bytes + needed_bytes;
+        let may_overdraw = accepts_requests && (self.is_resp() || used_bytes > self.memory.pool().limit_bytes());
         self.memory.try_set(used_bytes, used_bytes) || may_overdraw && self.memory.try_overdraw(used_bytes)
     }
 

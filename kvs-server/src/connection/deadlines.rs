@@ -171,6 +171,9 @@ impl Deadlines {
         now: Instant,
     ) -> Option<CloseReason> {
         self.shortage = None;
+        if buffers.is_memory_short() {
+            buffers.memory.pool().follow_account();
+        }
         if self.trim_at(intake, buffers).is_some_and(|trim_at| trim_at <= now) {
             buffers.trim();
             self.is_trimmed = true;

@@ -109,7 +109,7 @@ impl Intake {
     /// While unsent responses block further requests, the connection *reads ahead*: it buffers input without decoding
     /// it. Many clients send a whole pipeline before they read a response. Without read-ahead, such a client and the
     /// server would deadlock, each waiting for the other to read. A blocked connection reads ahead too, to detect a
-    /// disconnect.
+    /// disconnect. Its empty buffer needs no memory for that.
     pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
         self.lacks_memory = false;
         if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
@@ -133,13 +133,13 @@ impl Intake {
                 && (!buffers.writer.output.is_empty() || buffers.is_blocked())
                 && !self.client.session.is_unauthenticated()
                 && !buffers.reader.is_full()
-                && !buffers.is_memory_short();
+                && (!buffers.is_memory_short() || buffers.is_blocked() && !buffers.reader.has_input());
             if !reads_ahead {
                 return Input::Pause;
             }
             buffers.reader.read_ahead();
         }
-        if buffers.reserve_input(accepts_requests && buffers.is_resp()) {
+        if buffers.reserve_input(accepts_requests) {
             // The wait for memory does not count against the client.
             if let (Some(since), Some(began)) = (self.starved_since.take(), &mut self.request_began) {
                 *began += clock::now() - since;

@@ -11,7 +11,6 @@ use kvs_protocol::{Verb, WireError};
 
 use super::buffers::Buffers;
 use super::client::Client;
-use crate::limits::STREAM_OUTPUT_BYTES;
 
 /// Shows a request in JSON to the monitors. `verb` is `None` for an invalid request.
 #[inline]
@@ -27,9 +26,10 @@ pub(super) fn show_json(client: &Client, buffers: &Buffers, database: u8, verb: 
     }
 }
 
-/// Writes the next lines, when they are ready and the output has room.
+/// Writes the next lines, when they are ready and the socket has taken the earlier ones. A stalled monitor
+/// therefore holds one chunk.
 pub(super) fn poll(context: &mut Context<'_>, client: &Client, buffers: &mut Buffers) -> Poll<()> {
-    let has_room = buffers.writer.output.unread().len() < STREAM_OUTPUT_BYTES;
+    let has_room = buffers.writer.output.is_empty();
     let Some(monitor) = buffers.writer.monitor.as_mut().filter(|_| has_room) else { return Poll::Pending };
     let Some(lines) = ready!(monitor.poll_next_unpin(context)) else {
         buffers.writer.monitor = None;

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use kvs_commands::Loss;
 use kvs_commands::limits::MAX_LAG_BYTES;
+use kvs_memory::ACCOUNT;
 use kvs_protocol::resp::Version;
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::net::TcpStream;
@@ -50,7 +51,8 @@ pub(super) fn resume(
         buffers.memory.pool().announce_shortage();
     }
     let loss = inboxes.iter().flatten().find_map(|inbox| inbox.loss());
-    let loss = loss.or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?;
+    let loss =
+        loss.or_else(|| (blocks_others(buffers, now) || lacks_memory_for_copy(intake, buffers)).then_some(Loss::Lag))?;
     report_loss(client, loss, socket);
     Some(if loss == Loss::Forbidden { CloseReason::Unauthenticated } else { CloseReason::Lagged })
 }
@@ -73,6 +75,17 @@ fn blocks_others(buffers: &Buffers, now: Instant) -> bool {
     output.unread_since().is_some_and(|since| now.duration_since(since) >= STALLED_SUBSCRIBER)
         && (buffers.memory.pool().is_full() && output.unread().len() > SMALL_SHARE_BYTES
             || buffers.holds_scarce_messages())
+}
+
+/// Whether a subscriber that does not read would get its own copy of its messages, for which there is no memory.
+fn lacks_memory_for_copy(intake: &Intake, buffers: &Buffers) -> bool {
+    let Some(subscriber) = buffers.subscriber().filter(|_| buffers.writer.output.unread_since().is_some()) else {
+        return false;
+    };
+    !only_listens(intake, buffers) && {
+        let bytes = subscriber.inbox().queued_bytes();
+        bytes > MESSAGE_OUTPUT_BYTES && !ACCOUNT.has_free(bytes + ACCOUNT.kept_bytes())
+    }
 }
 
 /// Updates the waits after the connection has written its responses. `blocked` is a request that has found nothing.
@@ -166,12 +179,15 @@ pub(super) fn poll(context: &mut Context<'_>, client: &Client, intake: &mut Inta
 
 /// How many bytes of messages the output takes now. Before a reply or the end of the connection, it takes all.
 fn room_for_messages(intake: &Intake, buffers: &Buffers) -> usize {
-    let Buffers { pipeline, reader, writer, .. } = buffers;
     if !may_write(buffers) {
         return 0;
     }
-    let only_listens = pipeline.is_empty() && !reader.has_input() && intake.close_reason().is_none();
-    if only_listens { MESSAGE_OUTPUT_BYTES.saturating_sub(writer.output.unread().len()) } else { usize::MAX }
+    let unread_bytes = buffers.writer.output.unread().len();
+    if only_listens(intake, buffers) { MESSAGE_OUTPUT_BYTES.saturating_sub(unread_bytes) } else { usize::MAX }
+}
+
+fn only_listens(intake: &Intake, Buffers { pipeline, reader, .. }: &Buffers) -> bool {
+    pipeline.is_empty() && !reader.has_input() && intake.close_reason().is_none()
 }
 
 fn report_loss(client: &Client, loss: Loss, socket: Option<&TcpStream>) {

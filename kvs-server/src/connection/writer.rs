@@ -64,8 +64,9 @@ struct WatchResponse {
 /// Waits for the next lines of a watch, and hands the watcher back with them.
 type NextLines = BoxFuture<'static, (Result<Vec<u8>, End>, Box<Watcher>)>;
 
-fn next_lines(mut watcher: Box<Watcher>) -> NextLines {
-    async move { (watcher.next().await, watcher) }.boxed()
+fn next_lines(mut watcher: Box<Watcher>, client: &Client) -> NextLines {
+    let pool = Arc::clone(&client.shared.memory);
+    async move { (watcher.next(&pool).await, watcher) }.boxed()
 }
 
 impl ResponseWriter {
@@ -161,7 +162,7 @@ impl ResponseWriter {
                     self.client.record_response(&request, times, None, self.stalled_until, now);
                     self.watch = Some(WatchResponse {
                         request: Box::new(watcher.request()),
-                        next: next_lines(watcher),
+                        next: next_lines(watcher, &self.client),
                         id: request.format.id(),
                     });
                 }
@@ -310,13 +311,13 @@ impl ResponseWriter {
         Poll::Ready(())
     }
 
-    /// Writes the next lines of a watch, when they are ready and the output has room. If the watch ends, returns the
-    /// reason for closing the connection.
+    /// Writes the next lines of a watch, when they are ready and the socket has taken the earlier ones. If the watch
+    /// ends, returns the reason for closing the connection.
     pub(super) fn poll_watch(&mut self, context: &mut Context<'_>) -> Poll<Option<CloseReason>> {
-        let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
+        let has_room = self.output.is_empty();
         let Some(watch) = self.watch.as_mut().filter(|_| has_room) else { return Poll::Pending };
         let (lines, watcher) = ready!(watch.next.poll_unpin(context));
-        watch.next = next_lines(watcher);
+        watch.next = next_lines(watcher, &self.client);
         Poll::Ready(match lines {
             Ok(lines) => {
                 // If the token was just revoked, the next pass of the connection ends the watch.

@@ -1,10 +1,10 @@
 //! Defines `Members`, which puts a question to every member of the group, and answers those of the others. So a client
 //! needs only one address, as behind a Service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvs_commands::{Channels, Scripts};
+use kvs_commands::{Channels, Clients, Scripts};
 use kvs_engine::feed::Watches;
 use kvs_protocol::compact::CompactRequest;
 use kvs_protocol::slow::SlowReport;
@@ -35,6 +35,8 @@ pub(super) enum Question {
     Traffic(String),
     /// The member with this name has no monitor any more.
     EndTraffic(String),
+    /// The ids of the member's Redis clients.
+    Clients,
 }
 
 /// The answer of each member, by its name. That of a member which is away or too old is null.
@@ -44,6 +46,7 @@ pub(super) struct Members {
     /// The address of this member in its group.
     pub(super) own_name: Option<String>,
     pub(super) channels: Arc<Channels>,
+    pub(super) clients: Arc<Clients>,
     pub(super) watches: Arc<Watches>,
     pub(super) compaction: Compaction,
     pub(super) slow_log: Arc<SlowLog>,
@@ -69,6 +72,22 @@ impl Members {
     pub(super) async fn answers(&self, question: &Question, server: &ServerInfo) -> Answers {
         let texts = self.ask_others(question).await.unwrap_or_default();
         self.with_own_answer(question, &texts, server)
+    }
+
+    /// Frees the places of the blocked clients that have disconnected from their members. Needs an answer of each member.
+    pub(super) async fn forget_departed_waiters(&self, server: &ServerInfo) {
+        // A client that begins to wait after the question could be missing from the answers.
+        let waiters = self.scripts.turns.clients();
+        let answers = self.answers(&Question::Clients, server).await;
+        let Ok(ids) = answers.into_values().map(serde_json::from_value).collect::<Result<Vec<Vec<u64>>, _>>() else {
+            return;
+        };
+
+        let connected: BTreeSet<u64> = ids.into_iter().flatten().collect();
+        for waiter in waiters.into_iter().filter(|waiter| !connected.contains(waiter)) {
+            self.scripts.turns.forget(waiter);
+        }
+        tracing::debug!(places = self.scripts.turns.places(), "forgot the blocked clients that have disconnected");
     }
 
     /// The result fails on a single server.
@@ -107,6 +126,7 @@ impl Members {
                 load["connectedClients"] = self.metrics.clients.open.get().into();
                 load
             }
+            Question::Clients => json!(self.clients.ids()),
             Question::Traffic(reader) => json!(self.channels.traffic().fetch(reader)),
             Question::EndTraffic(reader) => {
                 self.channels.traffic().end(reader);

@@ -212,7 +212,7 @@ pub const FIELDS: &[Field] = &[
         "BYTES",
         "67108864, or more if the largest values need it",
         "memory for large requests and responses of all connections, in bytes; beyond it, Redis commands wait, and JSON requests \
-         fail with the error busy. One connection can hold a quarter of it in unread responses",
+         fail with the error busy. One connection can hold a quarter of it in unread responses. Little free memory lowers this limit",
     ).within(1, 1 << 40),
     fixed("limits.queueJobs", "N", "4096", "maximum number of jobs that wait for a worker of the pool; beyond it, requests fail with the error busy").within(1, 1 << 20),
     reloads(

@@ -1,17 +1,13 @@
-//! Derives the limits of a Redis request and of registrations, and the size of the cache of collections, from the server's
-//! memory limit.
+//! Derives the limits of a Redis request from the server's memory limit.
 
 use kvs_engine::limits::{MAX_BATCH_BYTES, ProgramLimits};
 use kvs_engine::{Footprint, MemoryBudget};
+use kvs_memory::caps;
 
-use crate::process_memory::{self, UNLIMITED_BYTES, free_bytes};
+use crate::process_memory;
 
 /// The default of `maxChangeBytes` with enough memory.
 const AMPLE_CHANGE_BYTES: usize = 64 * 1024 * 1024;
-/// The size of the cache of collections with enough memory.
-const AMPLE_NODE_CACHE_BYTES: usize = 128 * 1024 * 1024;
-/// The limit of registrations without a memory limit. It is enough for over a million subscriptions.
-const AMPLE_REGISTERED_BYTES: usize = 512 * 1024 * 1024;
 
 /// A single server holds about 4 copies of a request's changes, and a leader 8 to 10. Both hold fewer of a reply.
 pub(super) fn limits(change_bytes: Option<u64>, memory_bytes: usize, is_replicated: bool) -> ProgramLimits {
@@ -21,22 +17,10 @@ pub(super) fn limits(change_bytes: Option<u64>, memory_bytes: usize, is_replicat
     ProgramLimits { change_bytes, result_bytes: 2 * share.max(change_bytes) }
 }
 
-pub(super) fn node_cache_bytes(memory_bytes: usize) -> usize {
-    (memory_bytes / 8).min(AMPLE_NODE_CACHE_BYTES)
-}
-
-/// The limit of the [registrations](kvs_commands::Registrations). A leader also lists the subscriptions of all members.
-pub(crate) fn registered_bytes(memory_bytes: usize, is_replicated: bool) -> usize {
-    if memory_bytes >= UNLIMITED_BYTES {
-        return AMPLE_REGISTERED_BYTES;
-    }
-    memory_bytes / if is_replicated { 8 } else { 4 }
-}
-
-/// A request may take the free memory, and always a sixteenth of the limit, so that a full server can still remove keys.
+/// A request may take the free memory, and always a small part of the limit, so that a full server can still remove keys.
 pub(super) fn memory_budget(is_replicated: bool) -> MemoryBudget {
-    let granted_bytes = process_memory::limit().map_or(usize::MAX, |limit| limit.bytes / 16);
-    MemoryBudget::new(if is_replicated { bytes_on_leader } else { bytes_on_server }, granted_bytes, free_bytes)
+    let granted_bytes = caps::granted_changes(process_memory::limit().map_or(usize::MAX, |limit| limit.bytes));
+    MemoryBudget::new(if is_replicated { bytes_on_leader } else { bytes_on_server }, granted_bytes)
 }
 
 /// The peak of memory while a single server stores a request. The factors are measured, and have a margin of about a tenth.

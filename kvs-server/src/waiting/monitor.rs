@@ -11,10 +11,10 @@ use kvs_protocol::monitor::{self, DROPPED};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::broadcast::{Receiver, Sender};
 
-/// A chunk ends after about this many bytes.
-const CHUNK_BYTES: usize = 16 * 1024;
+/// A chunk has at most this many bytes, or one line. It fits into the memory that a connection has for free.
+const CHUNK_BYTES: usize = 7 * 1024;
 /// A monitor may be behind by this many chunks.
-const MAX_CHUNKS: usize = 256;
+const MAX_CHUNKS: usize = 512;
 
 /// Some lines in RESP.
 #[derive(Debug, Default)]
@@ -49,11 +49,11 @@ impl Broadcast {
 
     /// Adds a line that stands for this many requests.
     pub(crate) fn push(&mut self, line: &str, requests: u64) {
-        write_line(&mut self.open.text, line);
-        self.open.requests.end += requests;
-        if self.open.text.len() >= CHUNK_BYTES {
+        if self.open.text.len() + line.len() > CHUNK_BYTES {
             self.flush();
         }
+        write_line(&mut self.open.text, line);
+        self.open.requests.end += requests;
     }
 
     /// Sends the lines that were added.

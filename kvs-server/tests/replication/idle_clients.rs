@@ -7,9 +7,9 @@ use std::time::Duration;
 use kvs_testing::resp::Reply::{self, Array, Nil, Number};
 use kvs_testing::resp::{Client, bulk, command, error, is_error, is_error_with, ok};
 
-use crate::replication::group::{MEMBERS, Members};
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::replication::stores::{follower, store_of};
-use crate::support::{Process, Wire, code_of, until};
+use crate::support::{Process, Wire, code_of, has_line_with, until};
 
 /// A limit of 32 MiB leaves 8 MiB for registrations, and 4 MiB on a member.
 const LITTLE_MEMORY: [&str; 2] = ["--memory-limit-bytes", "33554432"];
@@ -134,6 +134,32 @@ fn registrations_beyond_the_total_are_refused_and_other_clients_are_served() {
         for words in &large {
             until("the memory has returned", || error(&client.ask(words)).is_none().then_some(()));
         }
+    });
+}
+
+#[test]
+fn a_leader_forgets_the_waiters_that_have_disconnected_from_a_follower() {
+    let members = store_of(MEMBERS, &["--log-level", "info,kvs_server::handler::members=debug"]);
+    members.start_all();
+    let (leader, follower) = (members.leader(), follower(&members));
+    let wait = |prefix, keys| {
+        let mut client = Client::connect(members.addrs[follower]);
+        client.send(command(&with_names(&["BLPOP"], prefix, keys, &["0"])));
+        client
+    };
+    let await_blocked = |count: usize| {
+        let line = format!("kvs_blocked_clients {count}\n");
+        poll("the follower counts its waiters", || members.admin(follower, "/metrics").1.contains(&line).then_some(()));
+    };
+
+    let departing = wait("departing", 500);
+    await_blocked(1);
+    departing.disconnect();
+    await_blocked(0);
+
+    let _staying = wait("staying", 700);
+    poll("the leader has only the places of the client that stays", || {
+        has_line_with(&members.with(leader, Process::log), &["forgot the blocked", "\"places\":700"]).then_some(())
     });
 }
 

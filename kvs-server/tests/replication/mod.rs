@@ -1,6 +1,7 @@
 //! Replication tests, which start several server processes.
 
 mod absence;
+mod all_loads;
 mod applications;
 mod bursts;
 mod changes;

@@ -6,6 +6,7 @@ use std::process::Command;
 use kvs_load::ControlGroup;
 use kvs_torture::{FileSystem, LoopMount};
 use serde_json::json;
+use tempfile::TempDir;
 
 use crate::replication::group::{MEMBERS, Members, poll, server_program};
 use crate::replication::stores::{follower, store_of};
@@ -20,16 +21,20 @@ fn server_in(group: &ControlGroup) -> Command {
     command
 }
 
-#[test]
-#[ignore = "needs root, for cgroups"]
-fn a_request_whose_changes_would_exceed_the_memory_limit_changes_nothing() {
-    let repeating = |times: u32, words| format!("for n = 1, {times} do redis.pcall({words}) end return 1");
-    for count in [1, MEMBERS] {
-        let limit = |number| ControlGroup::new(&format!("kvs-changes-{number}"), Some(48 << 20)).unwrap();
+/// Servers that each run under a memory limit.
+pub(super) struct LimitedStore {
+    pub(super) members: Members,
+    pub(super) groups: Vec<ControlGroup>,
+    /// Files on a tmpfs would count as memory.
+    _disks: [TempDir; MEMBERS],
+}
+
+impl LimitedStore {
+    pub(super) fn start(name: &str, count: usize, limit_bytes: u64, arguments: &[&'static str]) -> Self {
+        let limit = |number| ControlGroup::new(&format!("{name}-{count}-{number}"), Some(limit_bytes)).unwrap();
         let groups: Vec<ControlGroup> = (0..count).map(limit).collect();
-        // Files on a tmpfs would count as memory.
         let disks = [(); MEMBERS].map(|()| tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
-        let members = store_of(count, &["--max-script-ms", "60000"]);
+        let members = store_of(count, arguments);
         for (number, group) in groups.iter().enumerate() {
             std::os::unix::fs::symlink(&disks[number], members.data(number)).unwrap();
             let mut command = server_in(group);
@@ -37,7 +42,22 @@ fn a_request_whose_changes_would_exceed_the_memory_limit_changes_nothing() {
             *members.processes[number].write().unwrap() = Some(Process::spawn(&mut command));
         }
         members.wait_until_ready();
-        let mut client = Client::connect(members.addrs[follower(&members)]);
+        Self { members, groups, _disks: disks }
+    }
+
+    /// Whether the kernel has ended a server.
+    pub(super) fn has_kills(&self) -> bool {
+        self.groups.iter().any(|group| group.kills().unwrap() > 0)
+    }
+}
+
+#[test]
+#[ignore = "needs root, for cgroups"]
+fn a_request_whose_changes_would_exceed_the_memory_limit_changes_nothing() {
+    let repeating = |times: u32, words| format!("for n = 1, {times} do redis.pcall({words}) end return 1");
+    for count in [1, MEMBERS] {
+        let store = LimitedStore::start("kvs-changes", count, 48 << 20, &["--max-script-ms", "60000"]);
+        let mut client = Client::connect(store.members.addrs[follower(&store.members)]);
         for script in [
             repeating(100_000, "'SET', n, 1, 'EX', 3600"),
             repeating(100_000, "'HSET', n, 'field', 1"),
@@ -51,7 +71,7 @@ fn a_request_whose_changes_would_exceed_the_memory_limit_changes_nothing() {
         }
         assert_eq!(client.ask(&["EVAL", &repeating(10_000, "'SET', n, 1"), "0"]), Number(1));
         assert_eq!(client.ask(&["DBSIZE"]), Number(10_000));
-        assert!(groups.iter().all(|group| group.kills().unwrap() == 0));
+        assert!(!store.has_kills());
     }
 }
 

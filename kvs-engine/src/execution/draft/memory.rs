@@ -3,8 +3,12 @@
 //!
 //! Invariant: only a running request has a budget. A member applies a committed entry without one.
 
-use crate::error::{Measure, Result};
-use crate::interface::limits::check;
+use kvs_memory::Loan;
+
+use crate::error::{Error, Measure, Result};
+
+/// The least memory that a draft holds for a changed key, besides its bytes.
+const HELD_KEY_BYTES: usize = 128;
 
 /// What a request has changed and published so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -37,15 +41,13 @@ pub struct Footprint {
 pub struct MemoryBudget {
     needed_bytes: fn(&Footprint) -> usize,
     granted_bytes: usize,
-    /// `None` once `granted_bytes` includes its result.
-    free_bytes: Option<fn() -> usize>,
 }
 
 impl MemoryBudget {
-    /// A request may always take `granted_bytes`. If it needs more, it calls `free_bytes` once, and may take that much.
+    /// A request may always take `granted_bytes`. If it needs more, that memory must be free.
     #[must_use]
-    pub fn new(needed_bytes: fn(&Footprint) -> usize, granted_bytes: usize, free_bytes: fn() -> usize) -> Self {
-        Self { needed_bytes, granted_bytes, free_bytes: Some(free_bytes) }
+    pub fn new(needed_bytes: fn(&Footprint) -> usize, granted_bytes: usize) -> Self {
+        Self { needed_bytes, granted_bytes }
     }
 
     /// Whether the request fits even if it consists of control characters, to each of which JSON adds five bytes.
@@ -55,13 +57,20 @@ impl MemoryBudget {
             <= self.granted_bytes
     }
 
-    pub(super) fn check(&mut self, footprint: &Footprint) -> Result<()> {
-        let needed_bytes = (self.needed_bytes)(footprint);
-        if let Some(free_bytes) = self.free_bytes.take_if(|_| needed_bytes > self.granted_bytes) {
-            // The draft already holds one copy.
-            let held_bytes = footprint.change_bytes + footprint.message_bytes;
-            self.granted_bytes = self.granted_bytes.max(free_bytes().saturating_add(held_bytes));
+    /// Grows the loan to the memory that the request has not taken yet.
+    #[inline]
+    pub(super) fn check(&self, footprint: &Footprint, loan: &mut Loan) -> Result<()> {
+        let bytes = (self.needed_bytes)(footprint);
+        if bytes <= self.granted_bytes {
+            return Ok(());
         }
-        check(Measure::BatchMemory, needed_bytes, self.granted_bytes)
+
+        let Footprint { removals, values, expiring_values, collections, change_bytes, message_bytes, .. } = footprint;
+        let keys = removals + values + expiring_values + collections;
+        let held_bytes = keys * HELD_KEY_BYTES + change_bytes + message_bytes;
+        loan.grow_to(bytes.saturating_sub(held_bytes)).map_err(|free_bytes| {
+            let limit_bytes = self.granted_bytes.max(held_bytes + free_bytes);
+            Error::TooLarge { what: Measure::BatchMemory, bytes, limit_bytes }
+        })
     }
 }

@@ -1,14 +1,14 @@
 //! `History` is the ring of recent changes, and [`Position`] is a place in it. All members of a group give a change the
-//! same position, so a watch can resume on any member.
+//! same position, so a watch can resume on any member. The latest entry stays even if it exceeds the ring's cap.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
+use kvs_memory::caps;
+
 use super::event::Event;
 
-/// The size of the ring. A watcher that lags by more must scan again. The latest entry stays even if it is larger.
-pub(crate) const HISTORY_BYTES: usize = 16 * 1024 * 1024;
 /// The memory that an entry or a change takes besides keys and values.
 const OVERHEAD_BYTES: usize = 112;
 /// One read returns at most this many entries, so that it holds the feed's lock only briefly.
@@ -54,7 +54,9 @@ pub struct Entry {
 impl Entry {
     /// The changes after a position, each with the position that follows it.
     pub fn changes_after<'a>(&'a self, after: &'a Position) -> impl Iterator<Item = (Position, &'a Event)> {
-        let changes = self.changes.iter().enumerate().map(|(offset, change)| ((self.index, offset + 1), change));
+        let seen = if after.place.0 == self.index { after.place.1 } else { 0 };
+        let changes =
+            self.changes.iter().enumerate().skip(seen).map(|(offset, change)| ((self.index, offset + 1), change));
         changes
             .filter(|(place, _)| *place > after.place)
             .map(|(place, change)| (Position { history: Arc::clone(&after.history), place }, change))
@@ -116,7 +118,7 @@ impl History {
         }
         events.shrink_to_fit();
         self.bytes += bytes;
-        while self.bytes > HISTORY_BYTES {
+        while self.bytes > caps::HISTORY.bytes() {
             let Some(oldest) = self.entries.pop_front() else { break };
             self.bytes -= oldest.bytes;
             self.start = oldest.end();

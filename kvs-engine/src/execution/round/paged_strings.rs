@@ -7,9 +7,11 @@
 
 use std::cell::OnceCell;
 
+use kvs_memory::caps;
+
 use super::history::{History, KeyStep};
 use crate::execution::draft::{Changed, Content, Draft, Slot};
-use crate::execution::feed::{HISTORY_BYTES, WatchedKeys};
+use crate::execution::feed::WatchedKeys;
 
 /// Who reads the events of a round.
 #[derive(Clone, Copy)]
@@ -68,7 +70,7 @@ impl<'a> PagedStrings<'a> {
     pub(super) fn join(&mut self, history: &mut History, draft: &mut Draft<'_>) {
         let mut joined_bytes = 0;
         for (slot, key) in self.unjoined.drain(..) {
-            if joined_bytes < HISTORY_BYTES
+            if joined_bytes < caps::HISTORY.bytes()
                 && let Some(string) = draft.get_between_requests(&key)
             {
                 joined_bytes += string.value.len();

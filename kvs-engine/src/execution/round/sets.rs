@@ -51,6 +51,7 @@ impl Round {
             upkeep_keys: Vec::new(),
             cache_update: CacheUpdate::default(),
             permit,
+            loan: kvs_memory::Loan::default(),
             flush: None,
             has_missed: false,
             panic: None,

@@ -12,15 +12,16 @@
 
 use std::time::Duration;
 
+use kvs_memory::caps;
+
 /// Once this many records are queued, they are written even if no commit was requested, because a larger group would
 /// save very little.
 const LARGE_RECORDS: u64 = 64;
 /// Once this many bytes are queued, they are written even if no commit was requested. Such a group keeps the disk busy,
 /// so it has no commit delay.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;
-/// The limit for queued, unwritten bytes. Above the limit, appends wait for the disk, so the queue's memory is bounded.
-/// The concurrency model tests write little data, so their limit is small enough for one long record to exceed it.
-const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
+/// The concurrency model tests write little data, so their queue is small enough for one long record to fill it.
+const MODEL_QUEUED_BYTES: usize = 1024;
 /// A group with this many writes is not delayed. The cost of its fsync is already spread over many writes, and
 /// waiting for more clients would take about as long as another fsync.
 const ENOUGH_WRITES: u64 = 16;
@@ -67,7 +68,7 @@ impl CommitPolicy {
 
     /// Whether appends must wait until the queue has been written.
     pub(super) fn is_full(bytes: usize) -> bool {
-        bytes > MAX_QUEUED_BYTES
+        bytes > if cfg!(shuttle) { MODEL_QUEUED_BYTES } else { caps::WAITING_RECORDS.bytes() }
     }
 
     /// Whether a delayed group can stop waiting, because it has `awaited` writes or is large.

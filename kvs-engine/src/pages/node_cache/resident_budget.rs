@@ -3,12 +3,14 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
+use kvs_memory::caps;
+
 /// One resident may take `1 / LARGEST_SHARE` of the budget.
 const LARGEST_SHARE: usize = 8;
 /// Idle residents go when less than `1 / FREE_SHARE` of the budget is free.
 const FREE_SHARE: usize = 8;
 
-/// Counts the memory of residents. It never exceeds its limit.
+/// Counts the memory of residents. It never grows beyond its limit, which shrinks while memory is short.
 #[derive(Debug)]
 pub(crate) struct ResidentBudget {
     used_bytes: AtomicUsize,
@@ -35,7 +37,7 @@ impl ResidentBudget {
     /// not fit.
     #[inline]
     pub(crate) fn exchange(&self, old: usize, new: usize) -> bool {
-        let exchanged = |used: usize| Some(used - old + new).filter(|used| *used <= self.limit_bytes);
+        let exchanged = |used: usize| Some(used - old + new).filter(|used| *used <= caps::now(self.limit_bytes));
         self.permits(new) && self.used_bytes.try_update(Relaxed, Relaxed, exchanged).is_ok()
     }
 
@@ -45,7 +47,8 @@ impl ResidentBudget {
 
     /// If the budget is nearly used up, a number that says which shard must drop its idle residents.
     pub(crate) fn next_turn(&self) -> Option<usize> {
-        let is_short = self.used_bytes() > self.limit_bytes - self.limit_bytes / FREE_SHARE;
+        let limit_bytes = caps::now(self.limit_bytes);
+        let is_short = self.used_bytes() > limit_bytes - limit_bytes / FREE_SHARE;
         is_short.then(|| self.hand.fetch_add(1, Relaxed))
     }
 }
