@@ -15,7 +15,7 @@ use crate::execution::draft::{Content, Draft, Held};
 use crate::pages::head::entry::{Child, Item};
 use crate::pages::head::node::Node;
 use crate::pages::head::{Head, damaged, page_key, trash_record};
-use crate::system::random::random_id;
+use crate::system::random::{quick_random, random_id};
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(crate) const MAX_INLINE_BYTES: usize = 512;
@@ -46,7 +46,7 @@ impl<'a, 's> Pages<'a, 's> {
     /// can tell it from the change of another leader.
     pub(crate) fn update(&self, head: &mut Head) {
         const LOWEST: u64 = 10u64.pow(16);
-        head.revision = if head.has_nodes() { LOWEST + random_id() % (9 * LOWEST) } else { head.revision + 1 };
+        head.revision = if head.has_nodes() { LOWEST + quick_random() % (9 * LOWEST) } else { head.revision + 1 };
         (head.id, head.next_page) = (self.id, self.next_page);
     }
 
