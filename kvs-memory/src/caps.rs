@@ -28,6 +28,8 @@ pub const FORWARDED: Cap = Cap { share: 128, most_bytes: 4 * MIB };
 pub const SCRIPTS: Cap = Cap { share: 32, most_bytes: 32 * MIB };
 /// The heap of the interpreter between two scripts. A larger interpreter is replaced.
 pub const IDLE_INTERPRETER: Cap = Cap { share: 32, most_bytes: 16 * MIB };
+/// The buffers of long replies that have been sent, for the next ones. Further buffers are freed.
+pub const SPARE_BUFFERS: Cap = Cap { share: 32, most_bytes: 32 * MIB };
 /// The keys that tracking clients have read. Some are invalidated.
 pub const TRACKED_KEYS: Cap = Cap { share: 32, most_bytes: 16 * MIB };
 /// The unread messages of all subscribers. Stalled subscribers are disconnected, and at twice the cap slow ones too.

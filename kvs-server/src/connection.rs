@@ -31,6 +31,7 @@ mod pipeline;
 mod read_run;
 mod reader;
 mod shards;
+pub(crate) mod spare_buffers;
 mod stalled_reader;
 mod subscribing;
 mod tcp_state;

@@ -19,6 +19,7 @@ use std::sync::{Arc, Weak};
 
 use kvs_engine::Backend;
 
+use crate::connection::spare_buffers::SPARE_BUFFERS;
 use crate::data_dir::in_place;
 use crate::limits::WATCH_LIFETIME;
 use crate::process_memory;
@@ -44,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Backend>, data_dir:
         returns::run(&shared),
         watch_group(&shared),
         age_watches(store.clone()),
-        follow_memory_limit(&shared),
+        manage_memory(&shared),
         forget_departed_waiters(&shared),
         delete_replaced(&shared, store, data_dir)
     );
@@ -59,10 +60,11 @@ async fn age_watches(store: Weak<dyn Backend>) {
     }
 }
 
-async fn follow_memory_limit(shared: &Shared) {
+async fn manage_memory(shared: &Shared) {
     loop {
         for _ in 0..MEMORY_LIMIT_CHECK_SECONDS {
             next_second().await;
+            SPARE_BUFFERS.free_all();
             shared.memory.follow_account();
         }
         shared.handler.spawn_slow(process_memory::refresh_limit);

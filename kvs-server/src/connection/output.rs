@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::spare_buffers::SPARE_BUFFERS;
 use crate::limits::transfer_time;
 
 /// Maximum capacity that the buffer keeps between responses, in bytes. Only a large response needs more.
@@ -17,6 +18,8 @@ const LONG_BYTES: usize = 1024 * 1024;
 /// The capacity after all spare memory is freed, in bytes. An output buffer of this size and the input buffer together
 /// fit into `CONNECTION_ALLOWANCE_BYTES`, so they need no reservation.
 const SMALL_BYTES: usize = 8 * 1024;
+/// Room for the length and the line ends of a value.
+const FRAMING_BYTES: usize = 64;
 
 /// The buffer of encoded responses that wait to be sent.
 #[derive(Debug, Default)]
@@ -74,6 +77,14 @@ impl Output {
         &mut self.bytes
     }
 
+    /// Prepares for a response with a value of this size. A long one gets a [spare buffer](SPARE_BUFFERS).
+    #[inline]
+    pub(super) fn expect(&mut self, value_bytes: usize) {
+        if value_bytes > KEPT_BYTES && self.bytes.is_empty() {
+            self.bytes = SPARE_BUFFERS.take(value_bytes + FRAMING_BYTES);
+        }
+    }
+
     /// Frees the capacity that the buffer has gained by doubling, while a long response was appended in small pieces.
     pub(super) fn fit(&mut self) {
         self.bytes.shrink_to(self.bytes.len() + 2 * LONG_BYTES);
@@ -86,7 +97,9 @@ impl Output {
             self.bytes.clear();
             self.consumed = 0;
             self.clock = None;
-            self.shrink_above(KEPT_BYTES);
+            if self.bytes.capacity() > KEPT_BYTES {
+                SPARE_BUFFERS.keep(std::mem::take(&mut self.bytes));
+            }
         } else if let Some(clock) = &mut self.clock {
             clock.read_at = now;
             clock.rest = clock.rest.saturating_sub(count);

@@ -119,7 +119,9 @@ impl ResponseWriter {
             if matches!(&reply, Reply::Engine(Err(error)) if error.is_fatal()) {
                 self.client.shared.fatal_error.notify_one();
             }
-            self.turn_bytes += reply.value_bytes();
+            let value_bytes = reply.value_bytes();
+            self.turn_bytes += value_bytes;
+            self.output.expect(value_bytes);
             // Sets that have all succeeded need no list of results.
             let are_all_done = request.later.is_empty() && matches!(reply, Reply::Engine(Ok(Outcome::Done)));
             if (request.count > 1 || !request.later.is_empty()) && !are_all_done {
@@ -279,7 +281,9 @@ impl ResponseWriter {
 
     /// Writes the response to a get without copying the value first.
     pub(super) fn write_value(&mut self, format: &ResponseFormat, value: Option<&[u8]>) {
-        self.turn_bytes += value.map_or(0, <[u8]>::len);
+        let value_bytes = value.map_or(0, <[u8]>::len);
+        self.turn_bytes += value_bytes;
+        self.output.expect(value_bytes);
         match format {
             ResponseFormat::Json(id, _) => Response::encode_value(value, id.as_ref(), self.output.tail()),
             ResponseFormat::Resp(format) => format.write_value(value, self.output.tail()),
