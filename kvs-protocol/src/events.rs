@@ -29,6 +29,8 @@ pub enum EventKind {
         /// The address of that member.
         leader: String,
     },
+    /// This member has been without a leader for some seconds.
+    NoLeader,
     /// A client has begun `FLUSHALL`, `FLUSHDB`, or `clear` without a prefix.
     Flush {
         /// `None` for all databases.

@@ -55,7 +55,7 @@ async function open(context, url) {
     shows: (name, hasText) => card(name).filter({ hasText }).waitFor(),
     async check(name) {
       for (const [colorScheme, width] of [
-        ["dark", 360],
+        ["dark", 320],
         ["light", 1200],
       ]) {
         await page.emulateMedia({ colorScheme });
@@ -65,6 +65,12 @@ async function open(context, url) {
           await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
           `wider than ${width} px`,
         );
+        const leaving = await page.evaluate(() => {
+          const rightOf = (element) => element.getBoundingClientRect().right;
+          const tables = [...document.querySelectorAll("table")];
+          return tables.filter((it) => rightOf(it) > rightOf(it.parentElement)).map((it) => it.parentElement.ariaLabel);
+        });
+        assert.deepEqual(leaving, [], `tables leave their cards at ${width} px`);
       }
       assert.deepEqual(faults, []);
     },
@@ -140,13 +146,14 @@ test("three members show a failover, and then the loss of their majority", async
   for (const member of [0, 1, 2]) await shows("Members", new RegExp(`${servers.addr(member)}[a-z]+\\d+ entr`));
   await servers.kill(leader);
   await says("Ready, without 1 member");
-  await shows("Members", `${servers.peer(leader)}unreachableunknown`);
+  await shows("Members", `${servers.peer(leader)}for clients: ${servers.addr(leader)}unreachableunknown`);
   await shows("Members", /the next failure stops it.*\dleader/);
   await shows("Events", /:500\d was elected as the leader/);
   await check("member-killed");
   await servers.kill(other);
   await says("Not ready: no leader");
   await shows("Members", /no majority.*\(this one\)for clients: [\d.:]+without a leader/);
+  await shows("Events", "This member had no leader");
   await check("no-majority");
 });
 
@@ -185,6 +192,65 @@ test("a follower shows a queue, a flush, and a command that undoes the flush", a
   await shows("Events", /restored 3 keys.*restored 1 key/);
   await says("Ready");
   await check("restored");
+});
+
+test("a single server warns of a flush only until its keys are restored", async (context) => {
+  const servers = serversOf(context);
+  servers.start(0);
+  await servers.until(0);
+  servers.run(0, "FLUSHALL\nSET key value\n");
+  const { page, card, says, shows } = await open(context, servers.url(0));
+  await says("Ready");
+  servers.shell(`kvs-client --addr ${servers.addr(0)} backup BACKUP_DIRECTORY`);
+  servers.run(0, "FLUSHDB\n");
+  await says("Ready, but keys were flushed");
+
+  const command = card("Events").locator("code");
+  await command.click();
+  const heading = card("Events").locator(".heading").first();
+  await heading.filter({ hasNotText: await heading.textContent() }).waitFor();
+  assert.equal(await page.evaluate(() => getSelection().toString()), await command.textContent());
+
+  servers.shell(`${await command.textContent()} --yes`);
+  await shows("Events", "restored 1 key");
+  await says("Ready");
+});
+
+test("an archive is judged by the server's clock, and undoes no flush from before its start", async (context) => {
+  const servers = serversOf(context);
+  servers.startMember(0, [0]);
+  await servers.until(0);
+  servers.run(0, "SET key value\nFLUSHDB\n");
+  servers.client(0, "archive", "archive", "--interval", "1s");
+  const { page, says, shows } = await open(context, servers.url(0));
+  await shows("Archive", "current");
+  await shows("Events", /nothing from before this flush.*--from BACKUP_DIRECTORY --db 0$/);
+
+  await page.clock.setSystemTime(Date.now() + 3_600_000);
+  await page.reload();
+  await shows("Archive", "current");
+  await says("Ready, but keys were flushed");
+});
+
+test("a full volume and the pods of a KvsStore are named", async (context) => {
+  const servers = serversOf(context);
+  servers.startMember(0, [0]);
+  const status = await servers.until(0);
+  const { page, says, shows, check } = await open(context, servers.url(0));
+  const pod = (number) => `orders-${number}.orders-members.shop.svc`;
+  const member = (number) => ({ address: `${pod(number)}:5000`, clientAddress: `${pod(number)}:4000`, votes: true });
+  const own = member(0).address;
+  const replication = { ...status.replication, address: own, leader: own, members: [0, 1, 2].map(member) };
+  const events = [{ atMs: Date.now(), kind: "volumeFull" }];
+  const json = { ...status, addr: "0.0.0.0:4000", store: "shop/orders", readOnly: true, replication, events };
+  await page.route("**/status", (route) => route.fulfill({ json }));
+
+  await says("The volume is full");
+  await shows("Events", "was full, so it refused writes");
+  await shows("Members", /orders-0 \(this one\).*orders-1.*orders-2/);
+  await shows("Connect", "redis://orders.shop.svc:4000");
+  assert.ok((await page.title()).startsWith("orders-0 · The volume is full"));
+  await check("full-pod");
 });
 
 test("the plots leave out the requests of the archiver", async (context) => {

@@ -168,7 +168,7 @@ fn client_address_of(node: &Node, address: &str) -> Option<String> {
     if address == node.own.address {
         return node.own.client_address.get().cloned();
     }
-    node.network.contact(address)?.hello.client_address.clone()
+    node.network.last_contact(address)?.hello.client_address.clone()
 }
 
 /// Why clients should not use this member; `None` if they can.

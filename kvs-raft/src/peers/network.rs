@@ -94,6 +94,11 @@ impl Network {
         self.routes.locked().get(address)?.report()?.ok()
     }
 
+    /// The last successful probe of an address, however old it is.
+    pub(crate) fn last_contact(&self, address: &str) -> Option<Arc<Contact>> {
+        self.routes.locked().get(address)?.last_contact()
+    }
+
     /// The last entry of the member `node` at `address`, if its last probe succeeded.
     pub(crate) fn last_entry(&self, address: &str, node: u64) -> Option<EntryId> {
         self.contact(address).filter(|contact| contact.hello.node == node)?.hello.last_entry

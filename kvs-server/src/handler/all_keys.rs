@@ -240,15 +240,21 @@ impl AllKeys {
         };
         audit::act(peer, "flush", flush.database, &format!("flushes {keys}"));
 
+        // In a group, the log tells all members.
+        let is_event = flush.prefix.is_empty() && !self.is_member && self.has_keys(flush.database);
         let has_begun = Batch::has_flushed(for_client(run_batch(&*self.store, Batch::of_flush(flush)))?)?;
         // A flush is durable with each setting of `sync`.
         for_client(self.store.flush())?;
-        // In a group, the log tells all members.
-        if has_begun && flush.prefix.is_empty() && !self.is_member {
+        if has_begun && is_event {
             let event = EventKind::Flush { database: flush.database, keys: None };
             self.events.record(Clock::default().machine_time(), event);
         }
         Ok(has_begun)
+    }
+
+    /// An error counts as keys, because it must not prevent a flush.
+    fn has_keys(&self, database: Option<u8>) -> bool {
+        !matches!(self.store.count(database), Ok(0))
     }
 }
 

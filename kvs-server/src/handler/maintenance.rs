@@ -3,6 +3,7 @@
 use kvs_commands::Shards;
 use kvs_protocol::archive::LogRequest;
 use kvs_protocol::compact::{self, CompactRequest};
+use kvs_protocol::events::EventKind;
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::Handler;
@@ -22,6 +23,10 @@ impl Handler {
     pub(super) fn read_log(&self, request: LogRequest, session: &Session, peer: &Peer) -> Reply {
         log_acts(&request, session, peer);
         let Some(log) = &self.group_log else {
+            // In a group, the log tells all members of a restore.
+            if let keys @ Some(_) = request.restored {
+                self.server_info.record(EventKind::Restore { keys });
+            }
             return Reply::Refused(WireError::new(ErrorCode::NotSupported, NO_LOG));
         };
         log.stream(request).unwrap_or_else(Reply::Refused)

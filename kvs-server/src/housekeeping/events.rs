@@ -1,4 +1,4 @@
-//! Records elections and a full volume for the status page. It compares the server's state once a second, so it can
+//! Records elections, outages and a full volume for the status page. It compares the server's state once a second, so it can
 //! miss a state that lasts less long.
 
 use std::sync::Weak;
@@ -11,7 +11,7 @@ use crate::handler::server_info::ServerInfo;
 
 /// Runs until the task is aborted.
 pub(super) async fn run(server: &ServerInfo, store: Weak<dyn Backend>) {
-    let mut was_full = false;
+    let (mut was_full, mut was_cut_off) = (false, false);
     // The last term in which this member had a leader.
     let mut led_term = None;
     loop {
@@ -21,6 +21,11 @@ pub(super) async fn run(server: &ServerInfo, store: Weak<dyn Backend>) {
             was_full = is_full;
         }
         let group = server.group();
+        // A member that starts has lost nothing.
+        if group.is_cut_off() && !was_cut_off && led_term.is_some() {
+            server.record(EventKind::NoLeader);
+        }
+        was_cut_off = group.is_cut_off();
         if let Some(leader) = group.leader {
             // The first leader that a member finds may have been elected long ago.
             if led_term.is_some_and(|term| term != group.term) {

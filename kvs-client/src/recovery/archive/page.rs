@@ -86,7 +86,7 @@ pub(crate) async fn consent_to_adoption(session: &mut Session) -> Result<(), Err
     fetch(session, LogRequest { adopt_shards: true, ..LogRequest::default() }, |_| ()).await.map(drop)
 }
 
-/// Adds a restore of this many keys to the events of a group.
+/// Adds a restore of this many keys to the events of a store.
 pub(crate) async fn announce_restore(session: &mut Session, keys: u64) -> Result<(), Error> {
     fetch(session, LogRequest { restored: Some(keys), ..LogRequest::default() }, |_| ()).await.map(drop)
 }

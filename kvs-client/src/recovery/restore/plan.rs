@@ -168,7 +168,7 @@ impl<'a> KeyRestore<'a> {
         }
 
         if restored > 0 {
-            // Best effort: a single server and a token for some databases both refuse it.
+            // Best effort: a token for some databases is refused, and a single server records it but has no log to send.
             let _ = announce_restore(&mut self.session, restored).await;
         }
         (object["restored"], object["kept"], object["undo"], object["done"]) =

@@ -2,7 +2,7 @@
 
 import { resourceOf, serverAt } from "./addresses.js";
 import { bar, card, code, dot, element, facts, muted, table } from "./elements.js";
-import { age, bytes, count, counted, exactTime, memberName, percent } from "./format.js";
+import { age, bytes, count, counted, exactTime, memberName, msSince, percent } from "./format.js";
 import { isLate, volumeWarning } from "./verdict.js";
 
 /** @typedef {import("./status").Status} Status */
@@ -149,7 +149,7 @@ export function compaction(status, metrics) {
     facts([
       ["done since the start", count(status.compactions)],
       ["failed", status.compactionFailures ? dot("bad", count(status.compactionFailures)) : "0"],
-      ["last one", last ? `${age(Date.now() / 1000 - last)} ago` : "none"],
+      ["last one", last ? `${age(msSince(1000 * last) / 1000)} ago` : "none"],
       ["reclaimed", bytes(status.compactionReclaimedBytes)],
       ["backlog", bytes(status.compactionBacklogBytes)],
     ]),

@@ -57,15 +57,31 @@ export function bar(parts) {
 }
 
 /**
- * Replaces the children of an element. Those that are unchanged stay, so that a selected text stays selected.
+ * Replaces the children of an element.
  * @param {string} id
  * @param {(Element | undefined)[]} children
  */
 export function show(id, children) {
   const parent = /** @type {HTMLElement} */ (document.getElementById(id));
   const wanted = children.filter((child) => child !== undefined);
-  if (wanted.length !== parent.children.length) return parent.replaceChildren(...wanted);
-  wanted.forEach((child, index) => {
-    if (!child.isEqualNode(parent.children[index])) parent.children[index].replaceWith(child);
+  update(parent, wanted);
+}
+
+/**
+ * Replaces only the nodes that differ, so that a text stays selected and a list stays scrolled.
+ * @param {Element} parent
+ * @param {Node[]} wanted
+ */
+function update(parent, wanted) {
+  if (wanted.length !== parent.childNodes.length) return parent.replaceChildren(...wanted);
+  wanted.forEach((next, index) => {
+    const shown = parent.childNodes[index];
+    if (shown.isEqualNode(next)) return;
+    if (shown instanceof Element && next instanceof Element && startTag(shown) === startTag(next))
+      update(shown, [...next.childNodes]);
+    else shown.replaceWith(next);
   });
 }
+
+/** The name and the attributes of an element. @param {Element} it */
+const startTag = (it) => JSON.stringify([it.tagName, ...[...it.attributes].map(({ name, value }) => [name, value])]);

@@ -1,8 +1,8 @@
-// Lists the recent elections, flushes, restores and full volumes. A flush comes with the command that undoes it.
+// Lists the recent elections, outages, flushes, restores and full volumes. A flush comes with the command that undoes it.
 
 import { resourceOf, serverAt } from "./addresses.js";
 import { card, code, dot, element, muted } from "./elements.js";
-import { age, counted, exactTime, memberName } from "./format.js";
+import { age, counted, exactTime, memberName, msSince } from "./format.js";
 
 /** @typedef {import("./status").Status} Status */
 /** @typedef {import("./status").Event} Event */
@@ -18,6 +18,8 @@ function describe(event) {
   switch (event.kind) {
     case "election":
       return ["first", `${memberName(event.leader)} was elected as the leader.`];
+    case "noLeader":
+      return ["bad", "This member had no leader, so it served no request."];
     case "flush": {
       const scope = event.database === null ? "all databases" : `database ${event.database}`;
       return ["warn", `A client flushed ${scope}${event.keys === null ? "" : `: ${counted(event.keys, "key")}`}.`];
@@ -35,7 +37,7 @@ function describe(event) {
 /** Describes a flush of the last minutes, unless a restore has followed it. @param {Status} status */
 export function recentFlush({ events = [] }) {
   const last = events.filter(({ kind }) => kind === "flush" || kind === "restore").at(-1);
-  if (last?.kind !== "flush" || Date.now() - last.atMs > FLUSH_WARNING_MS) return undefined;
+  if (last?.kind !== "flush" || msSince(last.atMs) > FLUSH_WARNING_MS) return undefined;
   return describe(last)[1];
 }
 
@@ -53,12 +55,14 @@ function until(flush, { events = [] }) {
 
 /** The command that brings back the keys of a flush, after its explanation. @param {Flush} flush @param {Status} status */
 function undo(flush, status) {
-  const hasArchive = Boolean(status.replication?.archive);
+  const archive = status.replication?.archive;
+  const hasArchive = Boolean(archive?.rangeMs && archive.rangeMs[0] < flush.atMs);
   const resource = resourceOf(status);
   if (!hasArchive && status.engine === "sled") return ["Import your newest export to get the keys back."];
   const time = hasArchive ? ` --until ${until(flush, status)}` : "";
   const database = `--db ${flush.database ?? 0}`;
-  const source = hasArchive ? "To go back" : "This store has no archive. To go back to a backup";
+  const lack = archive ? "The archive has nothing from before this flush" : "This store has no archive";
+  const source = hasArchive ? "To go back" : `${lack}. To go back to a backup`;
   if (resource) {
     const restore = `kubectl kvs restore ${resource.wholeName} --namespace ${resource.namespace}`;
     if (flush.database !== null) return [`${source}: `, code(`${restore} ${database}${time}`)];
@@ -81,6 +85,6 @@ export function events(status) {
   );
   const list = items.length
     ? element("ul", "events", ...items.reverse())
-    : element("p", "muted", "No election, flush, restore or full volume.");
+    : element("p", "muted", "No election, outage, flush, restore or full volume.");
   return card("Events", [muted(`since this server started, ${age(status.uptimeSeconds)} ago`)], list);
 }

@@ -38,6 +38,18 @@ export function age(total) {
   return total < 172800 ? `${Math.floor(total / 3600)} h` : `${Math.floor(total / 86400)} days`;
 }
 
+/** How far the server's clock is ahead of the browser's, in milliseconds. */
+let serverLeadMs = 0;
+
+/** Takes the server's time from the header `Date` of a response. @param {Response} response */
+export function followClockOf(response) {
+  const time = Date.parse(response.headers.get("date") ?? "");
+  if (time) serverLeadMs = time - Date.now();
+}
+
+/** The milliseconds since a time of the server, whose clock may differ from the browser's. @param {number} time */
+export const msSince = (time) => Date.now() + serverLeadMs - time;
+
 /** @param {number} time in milliseconds since 1970 */
 export const clock = (time) => new Date(time).toLocaleTimeString();
 

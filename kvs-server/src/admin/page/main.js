@@ -5,7 +5,7 @@
 import * as cards from "./cards.js";
 import { element, show } from "./elements.js";
 import { events } from "./events.js";
-import { age, clock, memberName } from "./format.js";
+import { age, clock, followClockOf, memberName } from "./format.js";
 import { Metrics } from "./metrics.js";
 import { History } from "./plots.js";
 import { QueueHistory } from "./queues.js";
@@ -27,6 +27,7 @@ let name = location.host;
 async function get(path) {
   const response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (!response.ok) throw new Error(`${path} answers ${response.status}`);
+  followClockOf(response);
   return response;
 }
 

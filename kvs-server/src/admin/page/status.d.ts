@@ -53,7 +53,7 @@ export type Event = { atMs: number } & (
   | { kind: "election"; leader: string }
   | { kind: "flush"; database: number | null; keys: number | null }
   | { kind: "restore"; keys: number | null }
-  | { kind: "volumeFull" | "volumeFreed" }
+  | { kind: "noLeader" | "volumeFull" | "volumeFreed" }
 );
 
 export interface Replication {

@@ -2,7 +2,7 @@
 
 import { element } from "./elements.js";
 import { recentFlush } from "./events.js";
-import { counted, percent } from "./format.js";
+import { counted, msSince, percent } from "./format.js";
 
 /** @typedef {[tone: string, title: string, ...details: (string | null | undefined)[]]} Verdict */
 
@@ -11,7 +11,7 @@ export const volumeWarning = (bytes) =>
   Math.min(0.85, 1 - (Math.min(bytes / 8, 256 * 2 ** 20) + Math.max(bytes / 10, 16 * 2 ** 20)) / bytes);
 
 /** Whether an archive lacks the present data. @param {import("./status").Archive} archive */
-export const isLate = ({ rangeMs, isHalted }) => isHalted || !rangeMs || Date.now() - rangeMs[1] > 120_000;
+export const isLate = ({ rangeMs, isHalted }) => isHalted || !rangeMs || msSince(rangeMs[1]) > 120_000;
 
 /** @type {Record<string, Verdict>} */
 const STATES = {
