@@ -102,6 +102,8 @@ pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// Memory that a connection may use without a reservation, in bytes. Idle connections and those with small requests
 /// stay below this allowance.
 pub(crate) const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
+/// The memory that the account sets aside for each connection: its allowance, and the kernel's record of its socket.
+pub(crate) const CONNECTION_LOAN_BYTES: usize = CONNECTION_ALLOWANCE_BYTES + 4 * 1024;
 /// While the memory pool is full, this limit applies to each connection's pending requests, queued values and unread
 /// responses. About 30 small requests fit, and their responses share one write to the socket. If each response
 /// needed its own write, 200 stalled readers would occupy a CPU core.

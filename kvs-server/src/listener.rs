@@ -21,7 +21,7 @@ use crate::close_reason::CloseReason;
 use crate::connection::Connection;
 use crate::connection::client::Client;
 use crate::connection::transport::Transport;
-use crate::limits::{CONNECTION_ALLOWANCE_BYTES, GRANTED_CONNECTIONS, PLACE_RETRY};
+use crate::limits::{CONNECTION_LOAN_BYTES, GRANTED_CONNECTIONS, PLACE_RETRY};
 use crate::responses::ResponseQueue;
 use crate::shared::Shared;
 use crate::shared::connections::Connections;
@@ -67,7 +67,7 @@ pub(crate) async fn accept_clients(
             number,
             shared: Arc::clone(&shared),
             close_reason: CloseReason::Error,
-            _allowance: Loan::of(CONNECTION_ALLOWANCE_BYTES),
+            _allowance: Loan::of(CONNECTION_LOAN_BYTES),
             _slot: slot,
         };
         let task = tokio::spawn(client.serve(stream, responses, checks.clone(), stop.clone()));

@@ -65,9 +65,10 @@ impl MemoryPool {
         self.announce_if_short();
     }
 
-    /// Whether there is memory for another connection. The memory of this pool counts as free, because it soon returns.
+    /// Whether there is memory for another connection. The memory of this pool soon returns, so connections may take half
+    /// of the kept memory in its place.
     pub(crate) fn admits_connection(&self) -> bool {
-        ACCOUNT.has_free(ACCOUNT.kept_bytes().saturating_sub(2 * self.used_bytes()))
+        ACCOUNT.has_free(ACCOUNT.kept_bytes() - self.used_bytes().min(ACCOUNT.kept_bytes() / 2))
     }
 
     /// Completes when memory runs short after this call.
@@ -139,11 +140,12 @@ pub(crate) struct MemoryReservation {
     bytes: usize,
     reply_bytes: usize,
     has_overdraft: bool,
+    waits_in_vain: bool,
 }
 
 impl MemoryReservation {
     pub(crate) fn new(pool: Arc<MemoryPool>) -> Self {
-        Self { pool, bytes: 0, reply_bytes: 0, has_overdraft: false }
+        Self { pool, bytes: 0, reply_bytes: 0, has_overdraft: false, waits_in_vain: false }
     }
 
     pub(crate) fn pool(&self) -> &MemoryPool {
@@ -179,11 +181,19 @@ impl MemoryReservation {
                 && !pool.is_overrun_by_requests()
                 && !pool.has_overdraft.swap(true, Ordering::Relaxed);
         // The buffer has doubled, and the decoded request will be a copy of it.
-        let is_granted = self.has_overdraft && ACCOUNT.has_free(used_bytes / 2 * 3);
+        let needed_bytes = used_bytes / 2 * 3;
+        let is_granted = self.has_overdraft && ACCOUNT.has_free(needed_bytes);
+        let returning_bytes = 2 * pool.used_bytes().saturating_sub(self.bytes);
+        self.waits_in_vain = self.has_overdraft && !ACCOUNT.has_free(needed_bytes.saturating_sub(returning_bytes));
         if is_granted {
             self.set(used_bytes);
         }
         is_granted
+    }
+
+    /// Whether the request with the overdraft would lack memory even if all other connections returned theirs.
+    pub(crate) fn waits_in_vain(&self) -> bool {
+        self.has_overdraft && self.waits_in_vain
     }
 
     pub(crate) fn end_overdraft(&mut self) {

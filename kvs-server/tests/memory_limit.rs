@@ -1,10 +1,11 @@
 //! Tests which memory limit a server uses, and what follows from it.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::io::Write as _;
 use std::process::Command;
 
 use kvs_testing::resp::Reply::Number;
-use kvs_testing::resp::{Client, is_error_with};
+use kvs_testing::resp::{Client, command, is_error_with};
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
@@ -40,6 +41,19 @@ fn the_setting_bounds_requests_and_the_defaults_follow_it() {
         Process::start(here.path(), &["--memory-limit-bytes", &LIMIT_BYTES.to_string(), "--max-script-ms=60000"]);
     assert_uses_limit(&server, "setting");
     assert!(!takes_a_value_of_6_mib(&server));
+}
+
+#[test]
+fn a_request_that_can_never_get_its_memory_is_refused_instead_of_waiting() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &["--memory-limit-bytes", "33554432"]);
+    let mut client = Client::connect(server.addr);
+    let mut stream = client.stream.try_clone().unwrap();
+    // The server stops reading, and closes the connection after its error.
+    std::thread::spawn(move || stream.write_all(&command(&["SET", "key", &"x".repeat(25_000_000)])));
+
+    let reply = client.reply().unwrap();
+    assert!(is_error_with(&reply, &["free memory", "raise the server's memory limit"]), "{reply:?}");
 }
 
 #[test]

@@ -184,7 +184,12 @@ impl Deadlines {
         self.is_armed = false;
         let client = &*self.client;
         if let Some(since) = intake.starved_since() {
-            if now.duration_since(since) > if buffers.is_resp() { RESP_MEMORY_DEADLINE } else { IN_FLIGHT_DEADLINE } {
+            let waited = now.duration_since(since);
+            if buffers.memory.waits_in_vain() && waited > IN_FLIGHT_DEADLINE {
+                let message = "the request does not fit into the free memory; send it in parts, or raise the server's \
+                               memory limit; the connection is closed";
+                intake.fail(buffers, CloseReason::Busy, WireError::new(ErrorCode::TooLarge, message), now);
+            } else if waited > if buffers.is_resp() { RESP_MEMORY_DEADLINE } else { IN_FLIGHT_DEADLINE } {
                 let message = "too many bytes in flight for a line of this length; the connection is closed";
                 intake.fail(buffers, CloseReason::Busy, WireError::new(ErrorCode::Busy, message), now);
             }

@@ -13,6 +13,7 @@ use kvs_testing::resp::{Client, command, error, ok};
 
 use crate::replication::group::{MEMBERS, poll};
 use crate::replication::resources::LimitedStore;
+use crate::support::Process;
 
 const LIMIT_BYTES: u64 = 128 << 20;
 /// The default of `maxValueBytes` on a member with that limit.
@@ -162,4 +163,33 @@ fn one_server_with_128_mib_survives_all_loads_at_once() {
 #[ignore = "slow; make test-long SUITE=slow"]
 fn three_members_with_128_mib_survive_all_loads_at_once() {
     survives_all_loads(MEMBERS);
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=slow"]
+fn one_server_with_128_mib_survives_more_busy_clients_than_it_has_memory_for() {
+    let store = LimitedStore::start("kvs-many-clients", 1, LIMIT_BYTES, &[]);
+    let addr = store.members.addrs[0];
+    let requests = [command(&["SET", "key", &"v".repeat(7_000)]), command(&["GET", "key"])].concat();
+    let send = |mut stream: &TcpStream| drop(stream.write(&requests));
+
+    // A client that waits for memory stays in the listen backlog, until that is full.
+    let connect = |_| TcpStream::connect_timeout(&addr, Duration::from_secs(3)).ok();
+    let begin = |stream: &TcpStream| {
+        stream.set_nonblocking(true).unwrap();
+        (0..3).for_each(|_| send(stream));
+    };
+    let clients: Vec<TcpStream> = (0..9_000).map_while(connect).inspect(begin).collect();
+    for _ in 0..5 {
+        clients.iter().for_each(send);
+        thread::sleep(Duration::from_millis(500));
+    }
+    assert!(!store.has_kills());
+    let status: serde_json::Value = serde_json::from_str(&store.members.admin(0, "/status").1).unwrap();
+    let connections = status["connections"].as_u64().unwrap();
+    assert!((2_000..4_000).contains(&connections), "{connections} of {} clients are served", clients.len());
+    assert!(store.members.with(0, Process::log).contains("new clients wait for memory"));
+
+    drop(clients);
+    assert_eq!(poll("a new client connects", || Client::try_connect(addr)).run("DEL key"), Number(1));
 }
