@@ -54,8 +54,11 @@ pub(crate) async fn dispatch(node: &Arc<Node>, programs: Arc<dyn Programs>) {
             queue.refuse(batch);
         } else {
             queue.requeue(batch);
-            // Forwarded operations must not wait behind those of this member.
-            queue.prefer_forwarded();
+            // Forwarded operations must not wait behind those of this member. A lack of memory delays both kinds alike, and
+            // busy followers would then starve the leader's own clients.
+            if !(proposer.awaits_memory() && forwarder.is_idle() && matches!(node.leader(), Leader::Local { .. })) {
+                queue.prefer_forwarded();
+            }
             sleep(LEADER_CHECK).await;
         }
     }

@@ -70,6 +70,11 @@ impl Proposer {
         self.overlay.bytes()
     }
 
+    /// Whether the last round could not begin before earlier entries or replies have returned their memory.
+    pub(crate) fn awaits_memory(&self) -> bool {
+        self.overlay.is_full() || self.value_loans.is_waiting()
+    }
+
     /// Frees the overlay, because another member is the leader.
     pub(crate) fn resign(&mut self) {
         self.overlay = Overlay::default();

@@ -32,6 +32,10 @@ pub(super) struct ValueLoans {
 }
 
 impl ValueLoans {
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting_since.is_some()
+    }
+
     /// Without enough memory, returns all requests but the first to the queue, so that only a large one waits.
     pub(super) fn decide(&mut self, batch: &mut PendingBatch, queue: &Queue) -> Decision {
         let (bytes, limit_bytes) = match lend(batch) {

@@ -65,7 +65,7 @@ impl Forwarder {
     }
 
     /// Whether all forwarded batches have ended.
-    fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.connection.as_ref().is_none_or(|connection| connection.in_flight.locked().is_empty())
     }
 

@@ -1,4 +1,4 @@
-//! Runs every load that takes memory at once, with default settings and a real limit of 128 MiB.
+//! Runs the loads that take memory, with default settings and a real memory limit.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::io::{BufRead as _, Write as _};
@@ -192,4 +192,31 @@ fn one_server_with_128_mib_survives_more_busy_clients_than_it_has_memory_for() {
 
     drop(clients);
     assert_eq!(poll("a new client connects", || Client::try_connect(addr)).run("DEL key"), Number(1));
+}
+
+/// Each of these values makes the leader wait until it is applied.
+#[test]
+#[ignore = "slow; make test-long SUITE=slow"]
+fn large_writes_of_followers_do_not_starve_a_client_of_the_leader() {
+    const WRITERS: usize = 8;
+    let store = LimitedStore::start("kvs-starving", MEMBERS, 2 * LIMIT_BYTES, &[]);
+    let [leader, followers @ ..] = store.members.by_role().map(|number| store.members.addrs[number]);
+    let (written, value) = (AtomicUsize::new(0), "v".repeat(8 << 20));
+    let write = |addr| {
+        let mut client = Client::connect(addr);
+        while written.fetch_add(1, Ordering::Relaxed) < 6 * WRITERS {
+            assert_is_served_or_refused(&client.ask(&["SET", "large", &value]));
+        }
+    };
+
+    thread::scope(|scope| {
+        for addr in followers.into_iter().cycle().take(WRITERS) {
+            scope.spawn(move || write(addr));
+        }
+        poll("the writers are busy", || (written.load(Ordering::Relaxed) > WRITERS + 2).then_some(()));
+        let before = written.load(Ordering::Relaxed);
+        assert_eq!(Client::connect(leader).run("SET small 1"), ok());
+        let passed = written.load(Ordering::Relaxed) - before;
+        assert!(passed < WRITERS, "{passed} large writes have passed the small one");
+    });
 }
