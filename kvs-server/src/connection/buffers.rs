@@ -15,6 +15,7 @@ use super::blocking::Blocking;
 use super::client::Client;
 use super::pipeline::Pipeline;
 use super::reader::RequestReader;
+use super::spare_buffers::SPARE_BUFFERS;
 use super::writer::ResponseWriter;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, FULL_POOL_BATCH_BYTES, MAX_SUBSCRIBING_BYTES};
 use crate::memory::MemoryReservation;
@@ -194,6 +195,7 @@ impl Buffers {
         if self.is_memory_short() {
             self.reader.buffer().shrink_fully();
             self.writer.output.shrink();
+            SPARE_BUFFERS.free_all();
         }
         if self.memory.pool().is_overrun_by_requests() {
             self.reader.abandon_large_transaction();

@@ -36,7 +36,7 @@ impl SpareBuffers {
         }
     }
 
-    /// Frees all buffers. Call it once a second.
+    /// Frees all buffers. Call it once a second, and while the memory pool is short.
     pub(crate) fn free_all(&self) {
         let buffers = std::mem::take(&mut *self.lock());
         drop(buffers);
