@@ -80,8 +80,11 @@ impl Output {
     /// Prepares for a response with a value of this size. A long one gets a [spare buffer](SPARE_BUFFERS).
     #[inline]
     pub(super) fn expect(&mut self, value_bytes: usize) {
-        if value_bytes > KEPT_BYTES && self.bytes.is_empty() {
-            self.bytes = SPARE_BUFFERS.take(value_bytes + FRAMING_BYTES);
+        if value_bytes > KEPT_BYTES
+            && self.bytes.is_empty()
+            && let Some(spare) = SPARE_BUFFERS.take(value_bytes + FRAMING_BYTES)
+        {
+            self.bytes = spare;
         }
     }
 

@@ -18,13 +18,11 @@ pub(crate) static SPARE_BUFFERS: SpareBuffers = SpareBuffers(Mutex::new(Vec::new
 pub(crate) struct SpareBuffers(Mutex<Vec<Vec<u8>>>);
 
 impl SpareBuffers {
-    /// An empty buffer with room for this many bytes.
-    pub(super) fn take(&self, bytes: usize) -> Vec<u8> {
+    /// An empty buffer with room for this many bytes, if there is one.
+    pub(super) fn take(&self, bytes: usize) -> Option<Vec<u8>> {
         let mut buffers = self.lock();
         let fitting = buffers.iter().rposition(|buffer| (bytes..=MAX_EXCESS * bytes).contains(&buffer.capacity()));
-        let spare = fitting.map(|position| buffers.swap_remove(position));
-        drop(buffers);
-        spare.unwrap_or_else(|| Vec::with_capacity(bytes))
+        fitting.map(|position| buffers.swap_remove(position))
     }
 
     /// Keeps an empty buffer, if there is room.
@@ -58,7 +56,7 @@ mod tests {
         spare.keep(Vec::with_capacity(400_000));
 
         let sizes = [100_000, 500_000, caps::SPARE_BUFFERS.bytes(), 200_000, 200_000];
-        let capacities = sizes.map(|bytes| spare.take(bytes).capacity());
-        assert_eq!(capacities, [100_000, 500_000, caps::SPARE_BUFFERS.bytes(), 400_000, 200_000]);
+        let capacities = sizes.map(|bytes| spare.take(bytes).map(|buffer| buffer.capacity()));
+        assert_eq!(capacities, [None, None, None, Some(400_000), None]);
     }
 }
