@@ -28,6 +28,8 @@ pub(super) struct Output {
     /// The number of bytes at the front of the buffer that the client has read.
     consumed: usize,
     clock: Option<Clock>,
+    /// Whether the buffer goes to the spare ones when the client has read everything.
+    is_spare: bool,
 }
 
 /// The clock for the write deadline. It starts when a write blocks, and runs until the client has read the bytes that
@@ -77,14 +79,14 @@ impl Output {
         &mut self.bytes
     }
 
-    /// Prepares for a response with a value of this size. A long one gets a [spare buffer](SPARE_BUFFERS).
+    /// Prepares for a value that is written directly from the store. A long one gets a [spare buffer](SPARE_BUFFERS).
+    /// Other responses get none, because the allocator already keeps the memory of their first copy.
     #[inline]
     pub(super) fn expect(&mut self, value_bytes: usize) {
-        if value_bytes > KEPT_BYTES
-            && self.bytes.is_empty()
-            && let Some(spare) = SPARE_BUFFERS.take(value_bytes + FRAMING_BYTES)
-        {
-            self.bytes = spare;
+        if value_bytes > KEPT_BYTES && self.bytes.is_empty() {
+            let bytes = value_bytes + FRAMING_BYTES;
+            self.bytes = SPARE_BUFFERS.take(bytes).unwrap_or_else(|| Vec::with_capacity(bytes));
+            self.is_spare = true;
         }
     }
 
@@ -100,9 +102,10 @@ impl Output {
             self.bytes.clear();
             self.consumed = 0;
             self.clock = None;
-            if self.bytes.capacity() > KEPT_BYTES {
+            if std::mem::take(&mut self.is_spare) && self.bytes.capacity() > KEPT_BYTES {
                 SPARE_BUFFERS.keep(std::mem::take(&mut self.bytes));
             }
+            self.shrink_above(KEPT_BYTES);
         } else if let Some(clock) = &mut self.clock {
             clock.read_at = now;
             clock.rest = clock.rest.saturating_sub(count);

@@ -119,9 +119,7 @@ impl ResponseWriter {
             if matches!(&reply, Reply::Engine(Err(error)) if error.is_fatal()) {
                 self.client.shared.fatal_error.notify_one();
             }
-            let value_bytes = reply.value_bytes();
-            self.turn_bytes += value_bytes;
-            self.output.expect(value_bytes);
+            self.turn_bytes += reply.value_bytes();
             // Sets that have all succeeded need no list of results.
             let are_all_done = request.later.is_empty() && matches!(reply, Reply::Engine(Ok(Outcome::Done)));
             if (request.count > 1 || !request.later.is_empty()) && !are_all_done {
