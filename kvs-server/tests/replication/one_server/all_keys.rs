@@ -230,10 +230,13 @@ fn a_tracking_client_gets_one_message_for_a_flush() {
         fill(&mut client);
         tracking.run("HELLO 3");
         assert_eq!(tracking.run("CLIENT TRACKING ON BCAST"), ok());
+        let mut next_invalidation = || Reply::from(tracking.frame().unwrap().items.pop().unwrap());
+        // A follower may acknowledge a write before it applies it, so some of the old keys can still be reported.
+        assert_eq!(client.run("SET first 1"), ok());
+        while next_invalidation() != Reply::Array(vec![bulk("first")]) {}
 
         assert_eq!([client.run("FLUSHDB"), client.run("SET last 1")], [ok(), ok()]);
-        let invalidated_keys = [(); 2].map(|()| Reply::from(tracking.frame().unwrap().items.pop().unwrap()));
-        assert_eq!(invalidated_keys, [Reply::Null, Reply::Array(vec![bulk("last")])]);
+        assert_eq!([next_invalidation(), next_invalidation()], [Reply::Null, Reply::Array(vec![bulk("last")])]);
     });
 }
 
