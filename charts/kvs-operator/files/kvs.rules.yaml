@@ -485,7 +485,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} failed to reload its configuration, certificates or tokens and keeps the previous ones. Its log has the reason.'
+      description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} failed to reload its configuration, certificates or tokens and keeps the previous ones, except the tokens that an invalid file lacks. Its log has the reason.'
       runbook_url: docs/runbooks.md#kvsconfigreloadfailed
       summary: A server could not reload its configuration.
   - alert: KvsRestarting

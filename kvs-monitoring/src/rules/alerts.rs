@@ -752,7 +752,7 @@ pub const ALERTS: &[Alert] = &[
         expression: "max by (%server) (kvs_config_last_reload_successful) == 0",
         wait: "5m",
         summary: "A server could not reload its configuration.",
-        description: "{target} failed to reload its configuration, certificates or tokens and keeps the previous ones. Its log has the reason.",
+        description: "{target} failed to reload its configuration, certificates or tokens and keeps the previous ones, except the tokens that an invalid file lacks. Its log has the reason.",
         with: &["KvsCertificateExpiresSoon", "KvsCertificateExpires"],
     },
     Alert {
