@@ -8,6 +8,7 @@ const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
 const { chromium } = require("playwright-core");
+const { memberFlags } = require("../lib/members.js");
 
 const PROGRAMS = path.resolve(process.env.KVS_PROGRAMS ?? path.join(__dirname, "../../target/debug"));
 /** How long to wait for an event, with a margin for a busy machine. */
@@ -47,14 +48,7 @@ class Servers {
 
   /** Starts a member of the group of these servers. */
   startMember(number, group, ...flags) {
-    this.start(
-      number,
-      "--replication-members",
-      group.map(this.peer).join(),
-      "--replication-self",
-      this.peer(number),
-      ...flags,
-    );
+    this.start(number, ...memberFlags(this.peer(number), group.map(this.peer)), ...flags);
   }
 
   /** Runs a command of the client until the end. */

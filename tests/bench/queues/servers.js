@@ -9,6 +9,7 @@ const { mkdirSync, openSync, readdirSync, rmSync } = require("node:fs");
 const { createConnection } = require("node:net");
 const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
+const { memberFlags } = require("../../lib/members.js");
 
 const { SERVER, DIRECTORY, CGROUPS } = process.env;
 const PATIENCE_MS = 120_000;
@@ -93,7 +94,7 @@ const group = {
   },
   start(port) {
     const addresses = ["--addr", `${HOST}:${port}`, "--admin-addr", `${HOST}:${port + 2000}`];
-    const members = ["--replication-members", this.ports.map(this.peer), "--replication-self", this.peer(port)];
+    const members = memberFlags(this.peer(port), this.ports.map(this.peer));
     start(port, SERVER, ["--data-dir", "data", ...addresses, ...members, ...this.flags]);
   },
   async rejoin(port) {

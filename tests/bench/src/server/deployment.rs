@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use kvs_bench::Result;
+use kvs_bench::{Result, member_flags};
 
 use crate::ask;
 use crate::contestant::Contestant;
@@ -77,10 +77,7 @@ impl Deployment {
 /// The flags of the server that follows those that are `started`. Our members talk at the addresses `peers`.
 fn replication_flags(contestant: Contestant, peers: &[SocketAddr], started: &[Running]) -> Vec<String> {
     let flags = match (contestant, started.first()) {
-        (Contestant::Ours, _) => {
-            let members: Vec<String> = peers.iter().map(SocketAddr::to_string).collect();
-            format!("--replication-members {} --replication-self {}", members.join(","), members[started.len()])
-        }
+        (Contestant::Ours, _) => member_flags(peers[started.len()], peers.iter().copied()),
         (_, Some(primary)) => format!("--replicaof {} {}", primary.addr.ip(), primary.addr.port()),
         (_, None) => "--repl-diskless-sync-delay 0".to_owned(),
     };

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use kvs_bench::{Result, ask};
+use kvs_bench::{Result, ask, member_flags};
 use kvs_load::{Group, Load, Outcome, Wire, keys};
 
 use crate::flags::Flags;
@@ -75,9 +75,8 @@ impl Cluster {
             }
             fs::write(directory.join("kvs.yaml"), settings(shard, shape.owners, &addresses))?;
             let arguments = format!(
-                "--config kvs.yaml --data-dir data --log-level warn --addr {client} --admin-addr {admin} \
-                 --replication-self {peer} --replication-members {}",
-                peers(&addresses[shard], ",")
+                "--config kvs.yaml --data-dir data --log-level warn --addr {client} --admin-addr {admin} {}",
+                member_flags(peer, addresses[shard].iter().map(|member| member.peer))
             );
             Process::start(&flags.server, &arguments, &directory, own)
         };
@@ -210,10 +209,10 @@ fn settings(shard: usize, count: usize, addresses: &[Vec<Addresses>]) -> String 
     if shard > 0 {
         return format!("shards: {{number: {shard}}}\n");
     }
-    let groups: Vec<_> = addresses.iter().map(|all| format!("{}={}", all[0].client, peers(all, "+"))).collect();
+    let groups: Vec<_> = addresses.iter().map(|all| format!("{}={}", all[0].client, peers(all))).collect();
     format!("shards: {{count: {count}, groups: '{}'}}\n", groups.join(","))
 }
 
-fn peers(members: &[Addresses], separator: &str) -> String {
-    members.iter().map(|member| member.peer.to_string()).collect::<Vec<_>>().join(separator)
+fn peers(members: &[Addresses]) -> String {
+    members.iter().map(|member| member.peer.to_string()).collect::<Vec<_>>().join("+")
 }
