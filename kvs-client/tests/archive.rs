@@ -7,6 +7,7 @@ mod hand_over;
 mod history;
 mod if_empty;
 mod incidents;
+mod key_lists;
 mod last_upload;
 mod later_writes;
 mod messages;

@@ -69,4 +69,5 @@ mod waiting;
 mod walk;
 
 pub use apply::{Presence, TimedChanges};
+pub use scratch::StoredKey;
 pub use store::KvStore;

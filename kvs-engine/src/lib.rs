@@ -108,7 +108,7 @@ pub use interface::stats::{NoObserver, Observer, Stats};
 pub use interface::text;
 pub use kvs::record::entry_text;
 pub use kvs::{KvStore, backup, verify};
-pub use kvs::{Presence, TimedChanges};
+pub use kvs::{Presence, StoredKey, TimedChanges};
 pub use memory::MemoryEngine;
 pub use options::{Options, RemoveExpired, SyncPolicy};
 pub use pages::head;

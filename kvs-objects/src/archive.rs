@@ -5,6 +5,7 @@
 //! archive/shard-0-GROUP/BEGIN                       its place in the history, and the data that it continues
 //! archive/shard-0-GROUP/bases/FROM/                 an ordinary backup, with FROM.sha256 beside it
 //! archive/shard-0-GROUP/log/HOUR/FIRST-LAST-AT.gz   the entries FIRST to LAST, which are all entries before the time AT
+//! archive/shard-0-GROUP/keys/KIND-….gz               which files of a base or of the log have which keys
 //! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
 //! archive/shard-0-GROUP/END                         another timeline has taken over, or a standby may
 //! archive/shard-0-GROUP/OUTCOME                     the standby has taken over, or a restore has cancelled that
@@ -26,6 +27,7 @@ mod catalogue;
 pub mod changes;
 pub mod hints;
 mod history;
+pub mod keys;
 pub mod later;
 mod layout;
 mod log;
@@ -43,8 +45,7 @@ mod write;
 pub use catalogue::Catalogue;
 pub use history::{FOUNDING_INDEX, History};
 pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
-pub use log::read_available;
-pub use log::{LogWriter, checksum_of_entry, read_log};
+pub use log::{LogWriter, checksum_of_entry, read_available, read_log};
 pub use point::{Flushed, Part, Point};
 pub use records::{Begin, End, Outcome, Start};
 pub use time::Until;

@@ -2,6 +2,7 @@
 //! `object-storage`. A key has no leading or trailing slash, and the empty key is the root of the bucket.
 
 use std::io::{self, Read};
+use std::ops::Range;
 use std::time::SystemTime;
 
 /// A file or a subdirectory. In a bucket, a subdirectory is a common prefix of keys.
@@ -37,6 +38,9 @@ pub trait Bucket: Send + Sync {
 
     /// Starts to download an object.
     fn open(&self, key: &str) -> io::Result<Reader>;
+
+    /// Downloads a part of an object. The result is shorter if the object ends within it.
+    fn read_range(&self, key: &str, range: Range<u64>) -> io::Result<Vec<u8>>;
 
     /// Writes a small object atomically.
     fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()>;

@@ -13,6 +13,7 @@ mod transport;
 mod upload;
 
 use std::io;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::TryFutureExt as _;
@@ -45,6 +46,10 @@ impl Bucket for Service {
     fn open(&self, key: &str) -> io::Result<Reader> {
         let object = self.request(self.store().get(&path_of(key)?))?;
         Ok(Reader { bytes: object.meta.size, content: Box::new(Download::new(self.clone(), object)) })
+    }
+
+    fn read_range(&self, key: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
+        Ok(self.request(self.store().get_range(&path_of(key)?, range))?.into())
     }
 
     fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {

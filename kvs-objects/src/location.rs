@@ -2,7 +2,8 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -128,12 +129,8 @@ impl Location {
     pub fn open(&self) -> io::Result<Reader> {
         match self {
             Self::Local(path) => {
-                // Check this first, because opening a pipe would block.
-                let found = fs::metadata(path)?;
-                if !found.is_file() {
-                    return Err(io::Error::other("it is not a regular file; move it away"));
-                }
-                Ok(Reader { bytes: found.len(), content: Box::new(File::open(path)?) })
+                let (file, bytes) = open_regular(path)?;
+                Ok(Reader { bytes, content: Box::new(file) })
             }
             Self::Remote(object) => object.bucket.open(&object.key),
         }
@@ -144,6 +141,21 @@ impl Location {
         let mut bytes = Vec::new();
         self.open()?.content.take(max_bytes).read_to_end(&mut bytes)?;
         Ok(bytes)
+    }
+
+    /// Reads a part of this file. Fails if the file ends before its end.
+    pub fn read_range(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let length = range.end - range.start;
+        let bytes = match self {
+            Self::Local(path) => {
+                let (mut file, file_bytes) = open_regular(path)?;
+                file.seek(SeekFrom::Start(range.start))?;
+                let mut bytes = Vec::with_capacity(usize::try_from(length.min(file_bytes)).unwrap_or(0));
+                file.take(length).read_to_end(&mut bytes).map(|_| bytes)?
+            }
+            Self::Remote(object) => object.bucket.read_range(&object.key, range)?,
+        };
+        if bytes.len() as u64 == length { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
 }
 
@@ -173,6 +185,16 @@ impl Object {
     fn at(&self, key: String) -> Location {
         Location::Remote(Self { bucket: Arc::clone(&self.bucket), key, root: self.root.clone() })
     }
+}
+
+/// Opens a file, and returns its size too.
+fn open_regular(path: &Path) -> io::Result<(File, u64)> {
+    // Check this first, because opening a pipe would block.
+    let found = fs::metadata(path)?;
+    if !found.is_file() {
+        return Err(io::Error::other("it is not a regular file; move it away"));
+    }
+    Ok((File::open(path)?, found.len()))
 }
 
 fn is_word(text: &str) -> bool {

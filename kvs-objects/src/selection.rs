@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_protocol::queues::{HOLD_INDEX, queue_of_held};
+use kvs_protocol::queues::{HOLD_INDEX, held_key, queue_of_held};
 use serde::{Deserialize, Serialize};
 
 /// The environment variable that passes a [`Selection`] to `kvs-server restore`, as JSON. An older server ignores it.
@@ -43,6 +43,12 @@ impl Pattern {
     pub fn matches(&self, key: &[u8]) -> bool {
         if self.is_prefix { key.starts_with(&self.start) } else { key == self.start }
     }
+
+    /// A pattern for the keys with the held jobs of the queues that this one names.
+    fn of_holds(&self) -> Self {
+        let start = if self.is_prefix { [b"{", &self.start[..]].concat() } else { held_key(&self.start) };
+        Self { start, is_prefix: self.is_prefix }
+    }
 }
 
 impl Selection {
@@ -62,7 +68,7 @@ impl Selection {
     #[must_use]
     pub fn with_holds(&self) -> Self {
         let mut wider = self.clone();
-        wider.patterns.push(Pattern { start: b"{".to_vec(), is_prefix: true });
+        wider.patterns.extend(self.patterns.iter().map(Pattern::of_holds));
         wider.patterns.push(Pattern { start: HOLD_INDEX.to_vec(), is_prefix: false });
         wider
     }

@@ -21,7 +21,7 @@ pub(crate) mod replay;
 pub(crate) mod restored;
 #[cfg(feature = "replication")]
 mod seal;
-pub(crate) mod selected;
+mod selected;
 pub(crate) mod set_aside;
 mod small_file;
 #[cfg(feature = "replication")]
@@ -30,6 +30,7 @@ mod standby_id;
 pub(crate) mod standby_status;
 mod swap;
 pub(crate) mod volume;
+mod wanted_keys;
 
 use std::path::{Path, PathBuf};
 

@@ -111,7 +111,7 @@ pub(crate) struct LocalRestoreFlags {
     /// Don't ask
     #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
-    /// Where the old data lies meanwhile; it needs room for the largest shard [default: $TMPDIR, else /tmp]
+    /// Where the old data lies meanwhile; it needs room for three times the selected keys [default: $TMPDIR, else /tmp]
     #[arg(long, value_name = "DIR", env = "KVS_RESTORE_SCRATCH_DIR")]
     pub(crate) scratch_dir: Option<PathBuf>,
 }

@@ -3,12 +3,13 @@
 //! block.
 //!
 //! Invariants:
-//! * The archiver has no state but the listing of its target, so it can be killed at any time.
+//! * The archiver has no state but the listing of its target and unfinished key lists, so it can be killed at any time.
 //! * The servers wait for it only when they stop. A failure is retried and reported to them, unless only a user can end it.
 
 mod base;
 mod claim;
 pub(crate) mod hand_over;
+mod key_lists;
 mod last_upload;
 mod members;
 mod page;
@@ -65,7 +66,7 @@ async fn archive(session: &Session, flags: &ArchiveFlags) -> Result<(), Error> {
     let target = Location::parse(&flags.target)?;
     print_info(&format!("archiving {} into {target}", session.target_name()));
 
-    let state = Arc::new(State::new(target, flags.keep, flags.interval));
+    let state = Arc::new(State::new(target, flags.keep, flags.interval)?);
     in_thread({
         let state = Arc::clone(&state);
         async move || retention::run(&state).await

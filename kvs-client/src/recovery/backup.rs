@@ -31,6 +31,7 @@ use crate::transfer::files::{ignore_missing, with_suffix};
 
 use existing::{CompletedBackup, exists};
 use job::Caller;
+pub(super) use partial::FileObserver;
 use partial::PartialBackup;
 
 /// How often a backup is begun if the server cancels it. A burst of writes passes, but a slow target stays slow.
@@ -153,7 +154,7 @@ async fn download_with_retries(session: &mut Session, location: &Location) -> Re
 
 /// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
 async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
-    match download_one(session, location).await {
+    match download_one(session, location, None).await {
         Err(Error::Refused { error, .. }) if error.refusal == Some(Refusal::NeedsShard) => {
             shards::download(session, location).await
         }
@@ -162,8 +163,13 @@ async fn download(session: &mut Session, location: &Location) -> Result<BackupRe
 }
 
 /// Makes an ordinary backup of the server or the shard of `session`.
-pub(super) async fn download_one(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
+pub(super) async fn download_one(
+    session: &mut Session,
+    location: &Location,
+    observer: Option<Box<dyn FileObserver>>,
+) -> Result<BackupReport, Error> {
     let mut incoming = PartialBackup::begin(location)?;
+    incoming.observer = observer;
     let report = stream::receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
     report.inspect_err(|_| incoming.discard())
 }

@@ -1,5 +1,5 @@
-//! `restore`: brings some keys back into a running store. It restores all the old data beside the store, exports the
-//! wanted keys from there, and imports them. `kubectl kvs restore` does the first two steps in a scratch store.
+//! `restore`: brings some keys back into a running store. It restores these keys beside the store, exports them from
+//! there, and imports them. `kubectl kvs restore` does the first two steps in a scratch store.
 
 mod held_jobs;
 mod left_alone;
@@ -53,12 +53,12 @@ pub(crate) async fn run(
     let mut source: Vec<OsString> = vec!["--from".into(), flags.from.clone().into()];
     let wanted = flags.from_store.as_deref().map_or(Wanted::Own(None), Wanted::Named);
     let (mut flushes, mut resolved) = (Vec::new(), None);
-    let (description, size) = match flags.until {
+    let description = match flags.until {
         None if Resolved::find(&target, Until::Latest, None, wanted, &zone).is_ok() => {
             let advice = "name a time with --until; `kvs-client history` lists the changes of a key";
             return Err(Error::Usage(format!("{target} is an archive, and not one backup; {advice}")));
         }
-        None => (format!("the backup {target}"), "a copy of the backup".to_owned()),
+        None => format!("the backup {target}"),
         Some(until) => {
             wait_for_archive(&mut restore, until).await?;
             let point = &*resolved.insert(Resolved::find(&target, until, Some(selection.database), wanted, &zone)?);
@@ -78,12 +78,12 @@ pub(crate) async fn run(
             flushes = point.flush_lines(&zone);
             source.extend(point.server_flags().into_iter().map(OsString::from));
             let owner = point.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default();
-            let description = format!("the state of {} (archive{owner} in {target})", point.describe(&zone));
-            (description, format!("a base of {} bytes and the writes since", point.bytes))
+            format!("the state of {} (archive{owner} in {target})", point.describe(&zone))
         }
     };
     let parent = flags.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
-    restore.begin(&description, &format!("{size} in {}, until the keys are read", parent.display()), flushes).await?;
+    let needs = format!("a copy of the selected keys in {}, until they are read", parent.display());
+    restore.begin(&description, &needs, flushes).await?;
     let mut old = OldKeys::new(&parent)?;
     let report = Scratch::create(&parent)?.export(&source, selection, &old).await?;
     restore.check_old_keys(&mut old, &report)?;

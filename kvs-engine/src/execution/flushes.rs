@@ -22,7 +22,7 @@ pub const BEGUN_CHANNEL: &[u8] = b"\0kvs/shard/\0flush-begun";
 /// The hidden channel on which a sweep reports that it has removed the record. The message is empty.
 pub const SWEPT_CHANNEL: &[u8] = b"\0kvs/shard/\0flush-swept";
 /// The start of the keys of records.
-pub(crate) const RECORDS: &[u8] = b"\0kvs/page/own/flush/";
+pub const RECORDS: &[u8] = b"\0kvs/page/own/flush/";
 /// The start of the keys of the replication, which no flush covers.
 const GROUP_PREFIX: &[u8] = b"\0raft/";
 /// The expiry with which a hidden key is read. It has always passed, and no stored key has it.

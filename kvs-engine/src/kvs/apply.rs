@@ -16,6 +16,7 @@ use super::prefetch::hash_and_prefetch;
 use super::read::{Found, Reader};
 use super::record::Write;
 use super::response::PendingResponse;
+use super::summaries::Summaries;
 use crate::error::Result;
 use crate::execution::cause::Cause;
 use crate::execution::draft::{Change, ContentChange};
@@ -63,12 +64,17 @@ impl Presence {
     }
 }
 
-/// Implements [`KvStore::apply_changes`](crate::KvStore::apply_changes).
-pub(super) fn apply(writer: &Writer, observer: &dyn Observer, entries: &[TimedChanges<'_>]) -> Result<Vec<Presence>> {
+/// Implements [`KvStore::apply_changes`](crate::KvStore::apply_changes). With `summaries`, the results ignore flushes.
+pub(super) fn apply(
+    writer: &Writer,
+    observer: &dyn Observer,
+    entries: &[TimedChanges<'_>],
+    summaries: Option<&Summaries>,
+) -> Result<Vec<Presence>> {
     let hashes = hash_keys(&writer.reader, entries);
     let _locks = writer.key_locks.lock_some(&hashes);
 
-    let mut last_writes = LastWrites::with_capacity(&writer.reader, hashes.len());
+    let mut last_writes = LastWrites::with_capacity(&writer.reader, summaries, hashes.len());
     let mut presences = Vec::with_capacity(hashes.len());
     let mut expired_keys = 0;
     for &TimedChanges { changes, contents, now } in entries {
@@ -116,6 +122,7 @@ impl Hash for HashedKey<'_> {
 /// The last write of each key so far.
 struct LastWrites<'a> {
     reader: &'a Reader,
+    summaries: Option<&'a Summaries>,
     writes: Vec<Write<'a>>,
     /// The lookup of each write's key.
     found: Vec<Found>,
@@ -124,9 +131,9 @@ struct LastWrites<'a> {
 }
 
 impl<'a> LastWrites<'a> {
-    fn with_capacity(reader: &'a Reader, keys: usize) -> Self {
+    fn with_capacity(reader: &'a Reader, summaries: Option<&'a Summaries>, keys: usize) -> Self {
         let places = HashMap::with_capacity_and_hasher(keys, BuildHasherDefault::new());
-        Self { reader, writes: Vec::with_capacity(keys), found: Vec::with_capacity(keys), places }
+        Self { reader, summaries, writes: Vec::with_capacity(keys), found: Vec::with_capacity(keys), places }
     }
 
     /// Adds a write, and returns the state of its key before it. The caller holds the key's lock.
@@ -137,7 +144,10 @@ impl<'a> LastWrites<'a> {
                 earlier.value.map(|_| Presence::of_stored(earlier.expires_at, now))
             }
             Entry::Vacant(place) => {
-                let found = self.reader.find(hash, write.key, false)?;
+                let found = match self.summaries.and_then(|it| it.find(self.reader, hash, write.key)) {
+                    Some(found) => found,
+                    None => self.reader.find(hash, write.key, false)?,
+                };
                 let presence = found.content.as_ref().map(|old| match old.expires_at {
                     Some(FLUSHED_AT) => Presence::of_hidden(self.reader.flushes.get().cause_for(write.key)),
                     expires_at => Presence::of_stored(expires_at, now),

@@ -43,14 +43,20 @@
 //! ```
 
 pub(crate) mod create;
+mod extract;
+mod files;
+mod incoming;
 mod outgoing;
 mod restore;
 
 use crate::execution::moving::SHARD_KEY;
 pub use crate::interface::backup_summary::Backup;
+pub use crate::kvs::summaries::Summaries;
+pub use extract::Extract;
+pub use files::Check;
+pub use incoming::Incoming;
 pub use outgoing::Outgoing;
-pub use restore::Restorer;
-pub use restore::{Restored, restore, restore_storage};
+pub use restore::{Restored, Restorer, restore, restore_storage};
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];

@@ -3,14 +3,14 @@
 //! writes the checkpoint.
 //!
 //! ```text
-//! line    {"checkpoint":{"version":4,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
+//! line    {"checkpoint":{"version":5,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
 //! part    all entries of the index
 //! part    a delta: the entries that changed since the previous part; more deltas may follow
 //!
 //! and each part is
 //! block   256 times, one for each shard: its entries, hash and location (`block.rs`)
 //! line    {"space":{"number":1}} and 256 more blocks, for each further space of the index that is in use
-//! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
+//! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"first_expiry":…}]}}, sequence S
 //! ```
 //!
 //! A checkpoint consists of parts. The first part has the whole index, and each later part is a delta. For every hash
@@ -36,7 +36,7 @@
 //! or damaged, recovery truncates the file before that delta and replays more of the log. If the first part is damaged
 //! or belongs to another log, recovery deletes the file and reads the whole log.
 //!
-//! Version 3, which has no deltas, is also readable.
+//! Version 4, which has no expiry times, and version 3, which has no deltas either, are also readable.
 
 mod block;
 pub(super) mod checkpointer;
@@ -59,13 +59,18 @@ pub(super) use delta::LastCheckpoint;
 pub(crate) use lines::Unusable;
 use lines::{Covered, INVALID_LINE, Payload};
 use reader::Reader;
+pub(super) use writer::write_at_rest;
 
 /// The checkpoint's name in the directory.
 pub(crate) const CHECKPOINT_NAME: &str = "CHECKPOINT";
 /// The name of a new checkpoint while it is written.
 pub(crate) const NEW_CHECKPOINT_NAME: &str = "CHECKPOINT.new";
+/// A log of fewer bytes needs no checkpoint, because its replay takes only a few milliseconds.
+pub(super) const MIN_LOG_BYTES: u64 = 1024 * 1024;
 /// The version that this program writes.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
+/// The first version with the `first_expiry` of each segment.
+const EXPIRY_TIMES_VERSION: u32 = 5;
 /// The oldest version that this program can read.
 const OLDEST_VERSION: u32 = 3;
 
@@ -150,7 +155,9 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
         if std::mem::replace(is_alive, true) {
             return Err(Unusable::Damaged("two segments have the same slot"));
         }
-        if start.known.segments.insert(id, covered).is_some() {
+        // Without expiry times, each segment is searched once. A clock that stands at 0, as in a restore, starts no search.
+        let first_expiry = if version < EXPIRY_TIMES_VERSION { Some(1) } else { covered.first_expiry };
+        if start.known.segments.insert(id, Covered { first_expiry, ..covered }).is_some() {
             return Err(Unusable::Damaged("a segment has two slots"));
         }
     }
@@ -223,7 +230,7 @@ mod tests {
         index.for_each_shard(|shard| {
             writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
         });
-        let covered = |slot, id| Covered { slot, id, sealed_bytes: Some(9), kept_bytes: 0 };
+        let covered = |slot, id| Covered { slot, id, sealed_bytes: Some(9), ..Covered::default() };
         let bytes = writer.finish(vec![covered(0, 1), covered(1, 2)]).unwrap();
         let mut content = vec![0; usize::try_from(bytes).unwrap()];
         read_exact_at(file.as_ref(), &mut content, 0).unwrap();

@@ -10,8 +10,10 @@
 
 use super::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Start, Unusable};
 use super::core::{Access, Core};
+use super::flush_records;
 use super::location::MAX_SEGMENT_BYTES;
-use super::{flush_records, replay};
+use super::replay::{Findings, Replay};
+use super::summaries::Summaries;
 use crate::error::{Error, Measure, Result};
 use crate::interface::limits::{self, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use crate::interface::stats::Stats;
@@ -48,7 +50,9 @@ pub(super) fn recover(
     remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
     let mut tries = 0;
     let (log, torn_bytes, replayed_bytes) = loop {
-        let replay = replay::Replay::new(&start, storage.as_ref(), &manifest);
+        let summaries = || Summaries::create(storage.as_ref(), manifest.sealed_bytes(), 0);
+        let findings = Findings::new(start.known.segments.is_empty().then(summaries).flatten());
+        let replay = Replay::new(&start, storage.as_ref(), &findings);
         let (log, torn_bytes) = open(
             Arc::clone(&storage),
             &options,
@@ -57,7 +61,7 @@ pub(super) fn recover(
             parallel::threads(),
             &|table, segment, records| replay.visit(table, segment, records),
         )?;
-        if !replay.collided() {
+        if !findings.collided() {
             let replayed_bytes = replay.finish(&log.segments.all());
             break (log, torn_bytes, replayed_bytes);
         }
@@ -74,10 +78,10 @@ pub(super) fn recover(
         manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     };
     if log.segments.may_have_expiry() {
-        // The checkpoint has no expiry times, so make the background thread search each of its segments once.
-        // A clock that stands at 0, as in a restore, starts no search.
-        for segment in log.segments.all().iter().filter(|segment| start.known.segments.contains_key(&segment.id)) {
-            segment.first_expiry.store(1, Ordering::Relaxed);
+        for segment in log.segments.all() {
+            if let Some(at) = start.known.segments.get(&segment.id).and_then(|covered| covered.first_expiry) {
+                segment.first_expiry.fetch_min(at, Ordering::Relaxed);
+            }
         }
     }
     let recovery = Stats { torn_bytes, replayed_bytes, ..Stats::default() };

@@ -1,4 +1,4 @@
-//! Builds the index from the log when a store is opened.
+//! Builds the index from the log, when a store is opened or copied.
 //!
 //! Several threads read the records, in any order. The replay changes only the index, and the byte counts and
 //! first expiries of the segments; it changes no file of the store.
@@ -20,7 +20,6 @@ use super::record;
 use super::summaries::Summaries;
 use crate::error::{Error, Result};
 use crate::log::format::frame::{self, Line};
-use crate::log::format::manifest::Manifest;
 use crate::log::recovery::checkpoint_state::CheckpointState;
 use crate::log::segments::segment::Segment;
 use crate::log::segments::table::SegmentTable;
@@ -29,14 +28,17 @@ use crate::system::parallel;
 use crate::system::sync::Arc;
 use crate::system::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// A log of up to this size stays in the page cache, so its replay needs no summaries.
-const CACHED_BYTES: u64 = 4 * 1024 * 1024;
-
 /// An index that is being built.
 pub(super) struct Replay<'a> {
     index: &'a Index,
     storage: &'a dyn Storage,
     known: &'a CheckpointState,
+    findings: &'a Findings,
+}
+
+/// What a replay has seen so far, besides the entries of the index.
+#[derive(Default)]
+pub(super) struct Findings {
     /// Only a replay of the whole log has them.
     summaries: Option<Summaries>,
     /// Whether the index has tombstones, which must be removed at the end.
@@ -45,23 +47,24 @@ pub(super) struct Replay<'a> {
     collided: AtomicBool,
 }
 
-impl<'a> Replay<'a> {
-    pub(super) fn new(start: &'a Start, storage: &'a dyn Storage, manifest: &Manifest) -> Self {
-        let is_long = start.known.segments.is_empty() && manifest.sealed_bytes() > CACHED_BYTES;
-        Self {
-            summaries: is_long.then(|| Summaries::create(storage)).flatten(),
-            index: &start.index,
-            storage,
-            known: &start.known,
-            tombstones: AtomicBool::new(false),
-            replayed_bytes: AtomicU64::new(0),
-            collided: AtomicBool::new(false),
-        }
+impl Findings {
+    pub(super) fn new(summaries: Option<Summaries>) -> Self {
+        Self { summaries, ..Self::default() }
     }
 
     /// Whether a line has two keys with the same hash. In that case, the replay must be repeated with another hash key.
     pub(super) fn collided(&self) -> bool {
         self.collided.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn into_summaries(self) -> Option<Summaries> {
+        self.summaries
+    }
+}
+
+impl<'a> Replay<'a> {
+    pub(super) const fn new(start: &'a Start, storage: &'a dyn Storage, findings: &'a Findings) -> Self {
+        Self { index: &start.index, storage, known: &start.known, findings }
     }
 
     /// Adds a batch of records from one segment to the index.
@@ -81,8 +84,9 @@ impl<'a> Replay<'a> {
         let all_parts = || {
             read.iter().flat_map(|(offset, sequence, parts, ..)| parts.iter().map(|part| (*offset, part, *sequence)))
         };
-        if let Some(summaries) = &self.summaries {
-            summaries.add(segment.slot(), all_parts().map(|(offset, part, sequence)| (offset, &*part.key, sequence)));
+        if let Some(summaries) = &self.findings.summaries {
+            let block = all_parts().map(|(offset, part, sequence)| summaries.summarize(offset, sequence, part));
+            summaries.add(segment.id, &Vec::from_iter(block));
         }
         if let Some(at) = all_parts().filter_map(|(_, part, _)| part.element.first_expiry()).min() {
             segment.first_expiry.fetch_min(at, Ordering::Relaxed);
@@ -99,7 +103,7 @@ impl<'a> Replay<'a> {
                     Location::new(segment.slot(), offset, is_batch, bytes)
                 } else {
                     segment.kept_bytes.fetch_add(bytes, Ordering::Relaxed);
-                    self.tombstones.store(true, Ordering::Relaxed);
+                    self.findings.tombstones.store(true, Ordering::Relaxed);
                     Location::tombstone(segment.slot(), offset, is_batch)
                 };
                 self.move_stray(table, *hash, &part.key)?;
@@ -108,11 +112,11 @@ impl<'a> Replay<'a> {
             hashes.iter_mut().for_each(|hash| *hash = hash.in_first_space());
             hashes.sort_unstable();
             if hashes.windows(2).any(|pair| pair[0] == pair[1]) {
-                self.collided.store(true, Ordering::Relaxed);
+                self.findings.collided.store(true, Ordering::Relaxed);
             }
         }
         let bytes: usize = records.iter().map(|(_, line)| line.bytes()).sum();
-        self.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.findings.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         Ok(())
     }
 
@@ -154,8 +158,10 @@ impl<'a> Replay<'a> {
 
     /// The sequence of an indexed record; `None` if the record has no mutation of the key.
     fn sequence_for_key(&self, segment: &Segment, place: Location, key: &[u8]) -> Result<Option<u64>> {
-        if let Some(sequence) = self.summaries.as_ref().and_then(|summaries| summaries.sequence_of(place, key)) {
-            return Ok(Some(sequence));
+        if let Some(summaries) = &self.findings.summaries
+            && let Some(summary) = summaries.get(segment.id, place.offset(), key)
+        {
+            return Ok(Some(summary.sequence));
         }
         let corrupt = |reason: &str| segment.corruption(self.storage, place.offset(), 0, reason);
         let mut buffer = Vec::new();
@@ -178,7 +184,7 @@ impl<'a> Replay<'a> {
             let mut live_bytes = vec![0; slots];
             for number in numbers {
                 let mut shard = self.index.lock_shard(shards[number]);
-                if self.tombstones.load(Ordering::Relaxed) {
+                if self.findings.tombstones.load(Ordering::Relaxed) {
                     shard.retain(|place| !place.is_tombstone());
                 }
                 for (_, place) in shard.entries_from(0) {
@@ -200,6 +206,6 @@ impl<'a> Replay<'a> {
             let kept_bytes = if compacted { segment.kept_bytes() + covered_bytes } else { 0 };
             segment.kept_bytes.store(kept_bytes, Ordering::Relaxed);
         }
-        self.replayed_bytes.load(Ordering::Relaxed)
+        self.findings.replayed_bytes.load(Ordering::Relaxed)
     }
 }

@@ -19,6 +19,7 @@ use super::headroom::Headroom;
 use super::index::{PAGE_SPACE, TRASH_SPACE, spaces_of};
 use super::paged::{find_joined, join_events};
 use super::response::wait_until_visible;
+use super::summaries::Summaries;
 use super::verify::{Report, collections, online};
 use super::walk::walk;
 use super::{direct_read, flush_records, open, prefetch, sample, scan, sets, show};
@@ -266,7 +267,21 @@ impl KvStore {
         if let Some(read) = self.disk_read_for(&mut keys) {
             read.run();
         }
-        apply::apply(&core.writer, &*core.updater.observer, entries)
+        apply::apply(&core.writer, &*core.updater.observer, entries, None)
+    }
+
+    /// Like [`apply_changes`](Self::apply_changes), for a restored store. With the summaries of its restore, it does not
+    /// read the old record of each key.
+    ///
+    /// # Errors
+    /// As [`apply`](Self::apply).
+    pub fn replay_changes(&self, entry: TimedChanges<'_>, summaries: Option<&Summaries>) -> Result<()> {
+        if summaries.is_none() {
+            return self.apply_changes(&[entry]).map(drop);
+        }
+        let core = self.core();
+        core.check_writable()?;
+        apply::apply(&core.writer, &*core.updater.observer, &[entry], summaries).map(drop)
     }
 
     /// Like [`show_values`](Backend::show_values), and also shows what was [applied](Self::apply) and is not written yet.

@@ -20,8 +20,6 @@ use std::path::Path;
 
 pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
-pub(crate) use segments::{check_header, check_sealed, check_segments};
-
 use crate::error::{Error, Result};
 use crate::kvs::backup_list::Contents;
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
@@ -91,7 +89,7 @@ pub(crate) fn check_directory(
         let durable = found.durable;
         // As in recovery, every record that the checkpoint covers was durable.
         found.durable = durable.max(checkpoint::read(storage, found).map_or(0, |start| start.known.sequence));
-        check_segments(storage, found, &mut report)?;
+        segments::check_segments(storage, found, &mut report)?;
         if let Some(reason) = unlisted_data(storage, names, found, report.last_sequence.max(durable))? {
             // The manifest does not match this directory, so discard the findings that were based on it.
             (manifest, report) = (None, Report::default());
@@ -267,7 +265,7 @@ mod tests {
         let sealed = Sealed { bytes: bytes.len() as u64, records: 2, first: 1, last: 2, compacted_at: None };
         let mut report = Report::default();
         (0..MAX_FINDINGS).for_each(|_| report.add(found(FindingKind::LeftOver)));
-        check_sealed(Path::new("00000001.log"), &bytes, 0, sealed, Holds::Records, &mut report);
+        segments::check_sealed(Path::new("00000001.log"), &bytes, 0, sealed, Holds::Records, &mut report);
         assert_eq!((report.findings.len(), report.further_damage), (MAX_FINDINGS, 1));
     }
 }

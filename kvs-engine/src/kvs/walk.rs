@@ -14,6 +14,7 @@ use super::location::Location;
 use super::read::Reader;
 use super::record::{self, Part, RecordError, Text};
 use crate::error::{Error, Result};
+use crate::execution::draft::Held;
 use crate::interface::kind::Kind;
 use crate::interface::scan::Entry;
 use crate::log::lines::Lines;
@@ -28,7 +29,6 @@ const MIN_PORTION: usize = 64 * 1024;
 /// A live record. It may have expired, or be hidden.
 pub(super) struct Live<'a> {
     pub(super) part: &'a Part<'a>,
-    pub(super) place: Location,
     pub(super) sequence: u64,
     corruption: &'a dyn Fn(RecordError) -> Error,
 }
@@ -41,9 +41,19 @@ impl Live<'_> {
         let value = value.map(Text::to_bytes).transpose().map_err(self.corruption)?;
         Ok(Entry { key: key.to_vec(), value: value.map(Cow::into_owned), expires_at: element.expires_at })
     }
+
+    /// The head of a collection or of a paged string; `None` for a string in one record.
+    pub(super) fn head(&self) -> Result<Option<Held>> {
+        let element = &self.part.element;
+        let text = element.value.filter(|_| element.kind != Kind::String).map(Text::to_bytes).transpose();
+        let text = text.map_err(self.corruption)?;
+        Ok(text.map(|text| Held::of_kind(element.kind, text.into_owned(), element.expires_at)))
+    }
 }
 
 type Visit<'v> = dyn FnMut(Live<'_>) -> Result<ControlFlow<()>> + 'v;
+/// Gets a segment and its entries of the index, sorted by their offsets.
+type VisitSegment<'v> = dyn FnMut(&Segment, &[(KeyHash, Location)]) -> Result<ControlFlow<()>> + 'v;
 
 /// Visits the records of these spaces of the index, in the segments that `is_wanted` accepts.
 pub(super) fn walk(
@@ -51,6 +61,16 @@ pub(super) fn walk(
     spaces: Range<usize>,
     is_wanted: impl Fn(&Segment) -> bool,
     visit: &mut Visit<'_>,
+) -> Result<()> {
+    for_each_segment(reader, spaces, is_wanted, &mut |segment, entries| walk_segment(reader, segment, entries, visit))
+}
+
+/// Like [`walk`], but reads no record.
+pub(super) fn for_each_segment(
+    reader: &Reader,
+    spaces: Range<usize>,
+    is_wanted: impl Fn(&Segment) -> bool,
+    visit: &mut VisitSegment<'_>,
 ) -> Result<()> {
     let view = reader.log.segments.view();
     let mut counts: BTreeMap<u32, usize> = view.iter().filter(|it| is_wanted(it)).map(|it| (it.slot(), 0)).collect();
@@ -68,7 +88,7 @@ pub(super) fn walk(
         });
         entries.sort_unstable_by_key(|(_, place)| (place.slot(), place.offset()));
         for entries in entries.chunk_by(|(_, one), (_, next)| one.slot() == next.slot()) {
-            if walk_segment(reader, view.segment(entries[0].1.slot()), entries, visit)?.is_break() {
+            if visit(view.segment(entries[0].1.slot()), entries)?.is_break() {
                 return Ok(());
             }
             progress.add(entries.len() as u64);
@@ -101,7 +121,7 @@ fn portions(counts: &BTreeMap<u32, usize>, size: usize) -> Vec<Range<u32>> {
 }
 
 /// Visits the records of one segment, whose entries are sorted by their offsets.
-fn walk_segment(
+pub(super) fn walk_segment(
     reader: &Reader,
     segment: &Segment,
     entries: &[(KeyHash, Location)],
@@ -116,10 +136,10 @@ fn walk_segment(
             &|error: RecordError| segment.corruption(&*reader.log.storage, offset, line.sequence, error.to_string());
         let (parts, _) = record::parts(line.payload).map_err(corruption)?;
         let hashes: Vec<_> = parts.iter().map(|part| reader.index.hash(&part.key).in_first_space()).collect();
-        for (hash, place) in entries {
+        for (hash, _) in entries {
             let position = hashes.iter().position(|found| *found == hash.in_first_space());
             let part = &parts[position.ok_or_else(|| corruption(RecordError::Misplaced))?];
-            if part.sets() && visit(Live { part, place: *place, sequence: line.sequence, corruption })?.is_break() {
+            if part.sets() && visit(Live { part, sequence: line.sequence, corruption })?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }

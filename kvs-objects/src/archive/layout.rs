@@ -20,6 +20,8 @@ const COPY_SUFFIX: &str = ".copy";
 pub(super) const RESERVED: &str = ".reserved-";
 /// The number of requests that run at the same time.
 pub(super) const PARALLEL: usize = 16;
+/// Objects or parts of them are downloaded together only up to this size, in bytes.
+pub(super) const READ_AHEAD_BYTES: u64 = 8 << 20;
 
 /// Names the log of one group.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -229,6 +231,15 @@ impl Directory {
 /// Lists a directory that may be missing.
 pub(super) fn list(directory: &Location) -> io::Result<Vec<Entry>> {
     directory.list().or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) })
+}
+
+/// Splits items into those that are read [at once](at_once). Only a single item may exceed `max_bytes`.
+pub(super) fn batches<I>(mut items: &[I], max_bytes: u64, bytes_of: impl Fn(&I) -> u64) -> impl Iterator<Item = &[I]> {
+    std::iter::from_fn(move || {
+        let fits = |count: &usize| items[..*count].iter().map(&bytes_of).sum::<u64>() <= max_bytes;
+        let count = (1..=items.len().min(PARALLEL)).rfind(fits).unwrap_or(1);
+        items.split_off(..count)
+    })
 }
 
 /// Calls `read` for each item on a thread of its own, because each request to a bucket waits for the network.

@@ -8,12 +8,11 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
-use super::layout::{Directory, ObjectName, PARALLEL, TimelineId, at_once};
+use super::keys::Skippable;
+use super::layout::{Directory, ObjectName, READ_AHEAD_BYTES, TimelineId, at_once, batches};
 use super::time::Zone;
 use crate::error::is_outage;
 
-/// A replay downloads objects together only up to this size, in bytes.
-const READ_AHEAD_BYTES: u64 = 8 << 20;
 /// The address space of an object in the archiver, in bytes. glibc maps a block of this size by itself, and returns
 /// it when it is freed. A smaller one would stay with the thread, and each shard has a thread.
 const BUFFER_BYTES: usize = 33 << 20;
@@ -47,15 +46,17 @@ impl LogWriter {
 }
 
 /// Passes the entries after the index `base` to `apply`, those of one object at a time, until it returns `false`.
-/// `since` is a time at or before these entries, and `lead_ms` its lead over the wall clock.
+/// `since` is a time at or before these entries, and `lead_ms` its lead over the wall clock. `apply` also gets the index
+/// of the entry before them. For a `skippable` object, it gets the index of its last entry, and no entries.
 ///
 /// The outer error is that of the archive: `InvalidData` if an object is damaged, or if the log has a hole or ends.
 pub fn read_log<E>(
     directory: &Directory,
     (base, since, lead_ms): (u64, u64, u64),
-    apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
+    skippable: &Skippable,
+    apply: impl FnMut(u64, &[&[u8]]) -> Result<bool, E>,
 ) -> io::Result<Result<(), E>> {
-    match read_available(directory, (base, since, lead_ms), apply)? {
+    match read_available(directory, (base, since, lead_ms), skippable, apply)? {
         Ok(Some(last)) => Err(missing(last)),
         ended => Ok(ended.map(drop)),
     }
@@ -65,41 +66,52 @@ pub fn read_log<E>(
 pub fn read_available<E>(
     directory: &Directory,
     (base, since, lead_ms): (u64, u64, u64),
-    mut apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
+    skippable: &Skippable,
+    mut apply: impl FnMut(u64, &[&[u8]]) -> Result<bool, E>,
 ) -> io::Result<Result<Option<u64>, E>> {
     let (mut after, mut checksum, mut sound_until, mut text) = (base, None, None, Vec::new());
     for hour in directory.hours(since)? {
         let mut listed = Directory::objects(&hour)?;
         listed.retain(|(name, _)| name.last > base);
-        for names in batches(&listed) {
-            // An object after the end of the replay may fail.
-            let objects = at_once(names, |(name, _)| Ok(directory.object(*name).read(u64::MAX)))?;
-            for (&(name, _), compressed) in names.iter().zip(objects) {
-                let skipped = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
-                let refused = |cause: &str| {
-                    let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
-                    let advice = "if the store still runs, delete that object, and its archiver makes a new base";
-                    let earlier = sound_until.map(works).unwrap_or_default();
-                    invalid(format!("the object {} {cause}{earlier} ({advice})", directory.object(name).name()))
-                };
+        let needed: Vec<_> = listed.iter().copied().filter(|object| !skippable.contains(object)).collect();
+        let mut downloads = download(directory, &needed);
+        for object @ (name, _) in listed {
+            let known = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
+            let refused = |cause: &str| refusal(directory, name, cause, sound_until);
+            let goes_on = if skippable.contains(&object) {
+                if name.last <= after {
+                    continue;
+                }
+                checksum = None;
+                apply(name.last, &[])
+            } else {
+                let compressed = downloads.next().expect("each needed object is downloaded")?;
                 let entries =
-                    decode(&compressed?, &mut text, directory.id, name).ok_or_else(|| refused("is damaged"))?;
-                let Some((known, new)) = usize::try_from(skipped).ok().and_then(|it| entries.split_at_checked(it))
-                else {
+                    decode(&compressed, &mut text, directory.id, name).ok_or_else(|| refused("is damaged"))?;
+                let Some((known, new)) = usize::try_from(known).ok().and_then(|it| entries.split_at_checked(it)) else {
                     continue;
                 };
                 if known.last().zip(checksum).is_some_and(|(entry, checksum)| crc32c::crc32c(entry) != checksum) {
                     return Err(refused("is of another copy of the store than the one before it"));
                 }
-                match apply(new) {
-                    Ok(true) => checksum = entries.last().map(|entry| crc32c::crc32c(entry)),
-                    ended => return Ok(ended.map(|_| None)),
-                }
-                (after, sound_until) = (name.last, Some(name.at.saturating_sub(lead_ms + 1)));
+                checksum = entries.last().map(|entry| crc32c::crc32c(entry));
+                apply(after, new)
+            };
+            if !matches!(goes_on, Ok(true)) {
+                return Ok(goes_on.map(|_| None));
             }
+            (after, sound_until) = (name.last, Some(name.at.saturating_sub(lead_ms + 1)));
         }
     }
     Ok(Ok(Some(after)))
+}
+
+/// The error for an object that can't be applied. The objects before it reach the time `sound_until`.
+fn refusal(directory: &Directory, name: ObjectName, cause: &str, sound_until: Option<u64>) -> io::Error {
+    let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
+    let advice = "if the store still runs, delete that object, and its archiver makes a new base";
+    let earlier = sound_until.map(works).unwrap_or_default();
+    invalid(format!("the object {} {cause}{earlier} ({advice})", directory.object(name).name()))
 }
 
 fn invalid(cause: String) -> io::Error {
@@ -122,12 +134,14 @@ pub fn checksum_of_entry(directory: &Directory, index: u64) -> io::Result<Option
     Ok((name.first..).zip(entries).find(|(found, _)| *found == index).map(|(_, entry)| crc32c::crc32c(entry)))
 }
 
-/// Splits objects into those that are downloaded together.
-fn batches(mut objects: &[(ObjectName, u64)]) -> impl Iterator<Item = &[(ObjectName, u64)]> {
-    std::iter::from_fn(move || {
-        let fits = |count: &usize| objects[..*count].iter().map(|(_, bytes)| bytes).sum::<u64>() <= READ_AHEAD_BYTES;
-        let count = (1..=objects.len().min(PARALLEL)).rfind(fits).unwrap_or(1);
-        objects.split_off(..count)
+/// The content of each object. Those after the end of a replay may fail, so each has its own result.
+fn download<'a>(
+    directory: &'a Directory,
+    objects: &'a [(ObjectName, u64)],
+) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+    batches(objects, READ_AHEAD_BYTES, |(_, bytes)| *bytes).flat_map(|objects| {
+        let read = at_once(objects, |(name, _)| Ok(directory.object(*name).read(u64::MAX)));
+        read.unwrap_or_else(|error| vec![Err(error)])
     })
 }
 

@@ -14,6 +14,7 @@ use kvs_protocol::shards::Slots;
 use super::catalogue::Catalogue;
 use super::changes::{Event, Line};
 use super::history::History;
+use super::keys::Skippable;
 use super::layout::{Directory, ObjectName};
 use super::log::read_log;
 use super::records::Start;
@@ -202,25 +203,26 @@ impl Walk<'_> {
         let mut flushed_ms = None;
         while let Some(name) = next.filter(|name| name.first <= entries.last) {
             let (mut index, mut latest) = (name.first.max(entries.first).saturating_sub(1), 0);
-            let read = read_log(&directory, (index, name.at, timeline.lead_at(index)), |lines| {
-                for line in lines {
-                    let (at, effects) = (self.decode)(line)?;
-                    (index, latest) = (index + 1, at.max(latest));
-                    let at_ms = timeline.wall_time(index, latest);
-                    let is_searched = at > 0 && self.advance(position, at_ms, visit);
-                    let mark = flushes.binary_search(&index).ok().map(|_| Effect::Change(Vec::new(), Event::Flush));
-                    let entry = Entry { at_ms: is_searched.then_some(at_ms), timeline, index };
-                    for effect in effects.into_iter().chain(mark) {
-                        if let Some((key, line)) = entry.line_of(effect, &mut flushed_ms) {
-                            visit(position.shard, &key, line);
+            let read =
+                read_log(&directory, (index, name.at, timeline.lead_at(index)), &Skippable::default(), |_, lines| {
+                    for line in lines {
+                        let (at, effects) = (self.decode)(line)?;
+                        (index, latest) = (index + 1, at.max(latest));
+                        let at_ms = timeline.wall_time(index, latest);
+                        let is_searched = at > 0 && self.advance(position, at_ms, visit);
+                        let mark = flushes.binary_search(&index).ok().map(|_| Effect::Change(Vec::new(), Event::Flush));
+                        let entry = Entry { at_ms: is_searched.then_some(at_ms), timeline, index };
+                        for effect in effects.into_iter().chain(mark) {
+                            if let Some((key, line)) = entry.line_of(effect, &mut flushed_ms) {
+                                visit(position.shard, &key, line);
+                            }
+                        }
+                        if index >= entries.last || latest > end && flushed_ms.is_none() {
+                            return Ok(false);
                         }
                     }
-                    if index >= entries.last || latest > end && flushed_ms.is_none() {
-                        return Ok(false);
-                    }
-                }
-                Ok(true)
-            });
+                    Ok(true)
+                });
             match read {
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound) => {
                     let (at_ms, event) = (position.at_ms.max(since), Event::Error { cause: error.to_string() });

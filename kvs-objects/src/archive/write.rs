@@ -94,7 +94,7 @@ impl Directory {
     pub fn delete_abandoned(&self) {
         let Location::Local(root) = &self.location else { return };
         let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());
-        let directories = [root.clone(), root.join("bases"), root.join("marks")];
+        let directories = [root.clone(), root.join("bases"), root.join("keys"), root.join("marks")];
         for path in directories.into_iter().chain(list(root.join("log"))).flat_map(list) {
             if is_abandoned(&path) {
                 let _ = fs::remove_file(path);
@@ -177,7 +177,7 @@ fn create(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
     settle(&path)
 }
 
-fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
+pub(super) fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
     let path = match location {
         Location::Local(path) => std::path::absolute(path)?,
         Location::Remote(object) => return object.bucket.put(&object.key, bytes),

@@ -1,15 +1,14 @@
-//! Sends and receives snapshots, which are copies of the files of a store. The receiver keeps the copy in a temporary
-//! directory inside `raft`.
+//! Sends and receives snapshots, which are copies of the files of a store. The receiver verifies and indexes
+//! each file as it arrives, and keeps the copy in a temporary directory inside `raft`.
 //!
 //! A transfer has no overall timeout, but both ends abort it if one chunk times out. The sender also aborts it if
 //! writes need the space that the copy holds. openraft then starts another transfer.
 
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::storage::write_file;
+use kvs_engine::backup::Incoming;
 use kvs_engine::{Error, Progress};
 use openraft::alias::SnapshotMetaOf;
 use openraft::raft::SnapshotResponse;
@@ -85,22 +84,28 @@ pub(crate) async fn receive_files(
     }
     *store.local.lack_of_room.locked() = None;
     let directory = store.new_directory()?;
+    let mut incoming = Incoming::begin(directory.path(), bytes).map_err(io::Error::other)?;
     let progress = Progress::new("receiving a copy of the store", bytes);
     for (name, bytes) in files {
-        if name.contains('/') || name.starts_with('.') {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a file can't have the name {name}")));
-        }
-        let mut file = write_file(&directory.path().join(name), &[])?;
-        for (_, mut chunk) in chunks(*bytes) {
-            timeout(TIMEOUT, reader.read_exact(&mut chunk)).await??;
-            file = blocking(move || file.write_all(&chunk).map(|()| file)).await?;
-        }
-        blocking(move || file.sync_all()).await?;
+        let (name, content) = (name.clone(), receive_file(reader, name, *bytes).await?);
+        incoming = blocking(move || incoming.add(&name, &content).map(|()| incoming).map_err(io::Error::other)).await?;
         progress.add(*bytes);
     }
-    let directory_file = File::open(directory.path())?;
-    blocking(move || directory_file.sync_all()).await?;
+    blocking(move || incoming.finish().map_err(io::Error::other)).await?;
     Ok(directory)
+}
+
+async fn receive_file(reader: &mut (impl AsyncRead + Send + Unpin), name: &str, bytes: u64) -> io::Result<Vec<u8>> {
+    let invalid = |cause| io::Error::new(io::ErrorKind::InvalidData, cause);
+    if name.contains('/') || name.starts_with('.') {
+        return Err(invalid(format!("a file can't have the name {name}")));
+    }
+    let length = usize::try_from(bytes).ok().filter(|_| bytes <= Incoming::MAX_FILE_BYTES);
+    let mut content = vec![0; length.ok_or_else(|| invalid(format!("the file {name} can't have {bytes} bytes")))?];
+    for chunk in content.chunks_mut(CHUNK_BYTES) {
+        timeout(TIMEOUT, reader.read_exact(chunk)).await??;
+    }
+    Ok(content)
 }
 
 fn total_bytes(files: &[(String, u64)]) -> u64 {

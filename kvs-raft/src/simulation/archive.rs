@@ -39,7 +39,7 @@ impl Restored {
         let [base, data] = ["base", "data"].map(|name| directory.path().join(name));
         node.frontend.store.get().backup(&base, &[]).unwrap();
         restore(&base, &data).unwrap();
-        let replay = Replay::open(&data).unwrap();
+        let replay = Replay::open(&data, None).unwrap();
         let step = Content::of(&replay.store).unwrap().step;
         Self { replay, step, purged_answers: 0, _directory: directory }
     }

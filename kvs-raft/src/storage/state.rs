@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, Stream, TryStreamExt as _};
 use kvs_engine::feed::{Event, WatchedKeys};
 use kvs_engine::{
-    Backend as _, Error, Held, KeyIterator, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps,
+    Backend as _, Change, Error, Held, KeyIterator, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step, Steps,
     TimedChanges,
 };
 use kvs_protocol::channels::{NOTES, RECEIPTS, SEAL_NOTE};
@@ -122,6 +122,11 @@ impl Position {
     /// The time at which the entry with this position is applied. Nothing expires in a raw entry.
     const fn expiry_time(self, is_raw: bool) -> u64 {
         if is_raw { 0 } else { self.at }
+    }
+
+    /// The change that stores this position.
+    pub(crate) fn to_change(self) -> Change {
+        (POSITION_KEY.to_vec(), Some(Held::new(to_json(&self), None)))
     }
 
     /// The position of a store; `None` before its first entry.
@@ -279,7 +284,7 @@ fn write(store: &CurrentStore, decoded: Decoded) -> io::Result<Result<Vec<Writte
 /// Stores the changes of some entries, together with the position of the last one.
 fn write_effects(store: &CurrentStore, entries: Vec<Unwritten>) -> kvs_engine::Result<Vec<Written>> {
     let last_position = entries.last().expect("there is an entry").position;
-    let position_change = [(POSITION_KEY.to_vec(), Some(Held::new(to_json(&last_position), None)))];
+    let position_change = [last_position.to_change()];
     let position_change = TimedChanges { changes: &position_change, contents: &[], now: last_position.at };
     let changes: Vec<_> = entries.iter().map(|entry| entry.effects.timed()).chain([position_change]).collect();
     let presences = store.get().apply_changes(&changes)?;

@@ -27,9 +27,9 @@ use crate::data_dir::in_place::{self, InPlace};
 #[cfg(feature = "replication")]
 use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
-use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
+use crate::data_dir::restored::{Filled, MARKER_NAME, Outcome, RestoreRequest, is_interrupted, point_of};
 use crate::data_dir::standby_status::StandbyStatus;
-use crate::data_dir::{DataDir, own_archive, selected};
+use crate::data_dir::{DataDir, own_archive};
 use crate::error::ServerError;
 
 /// The result of `--json` if nothing was done.
@@ -91,7 +91,7 @@ pub struct Restore {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(..i64::from(MAX_SHARDS)))]
     shard: Option<u32>,
 
-    /// The keys that a client will take from the data. Only their flushes count, the data may lack all others, and the
+    /// The keys that a client will take from the data. Only their flushes count, the data lacks all others, and the
     /// result says which are absent
     #[arg(long, hide = true, env = selection::VARIABLE)]
     #[arg(value_parser = |text: &str| serde_json::from_str::<Selection>(text))]
@@ -300,23 +300,13 @@ impl Restore {
         let database = self.select.as_ref().map(|selection| selection.database);
         // Data that a store will serve must be whole, whatever the environment says.
         let selection = self.select.as_ref().filter(|_| !self.replace && !self.if_empty && standby.is_none());
-        let is_opened_next = selection.is_some();
-        let request = RestoreRequest {
-            from: &from,
-            source,
-            database,
-            standby,
-            from_store,
-            to,
-            sha256,
-            store,
-            shard,
-            is_opened_next,
-        };
+        let request =
+            RestoreRequest { from: &from, source, database, standby, from_store, to, sha256, store, shard, selection };
         let was_complete = to.join(MARKER_NAME).exists();
-        let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
+        let Some(Outcome { backup, shards, point, filled }) = request.run()? else {
             return self.report_earlier_restore(to, data_dir, was_complete);
         };
+        let Filled { totals, replayed, absent } = filled;
         if totals.is_none() && self.replace && self.only.is_none() {
             let advice =
                 "nothing was replaced; to start the shard empty, restore without --replace into an empty directory";
@@ -331,13 +321,11 @@ impl Restore {
             )));
         }
         let until = point.as_ref().map(|point| point.until.to_string());
-        let at_ms = point.as_ref().map_or(0, |point| point.at);
-        let selection = selection.filter(|_| totals.is_some());
-        let absent = selection.map(|selection| selected::keep_only(to, selection, at_ms)).transpose()?;
         let choice = Choice { backup: newest.then(|| backup.name()), until, shards, absent };
         self.write_choice(&choice, replayed.map_or(0, |replayed| replayed.expired_keys));
         Ok(match (totals.clone(), point.zip(replayed)) {
             _ if self.json => to_json(&Report { empty: totals.is_none(), totals, replayed, choice }),
+            (Some(_), _) if choice.absent.is_some() => format!("restored into {name}: only the selected keys"),
             _ if let Some((to, time)) = self.standby.zip(choice.until.as_ref()) => {
                 format!("restored into {name}: the store as of {time}, which was handed over to {to}")
             }

@@ -38,6 +38,7 @@ use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
 use kvs_objects::archive::Point;
 use kvs_objects::backups::LIST_NAME;
 use kvs_objects::origin::{Wanted, whole_store};
+use kvs_objects::selection::{Absent, Selection};
 use kvs_objects::{Location, Source};
 use kvs_protocol::hand_over::Successor;
 use kvs_protocol::names::EngineName;
@@ -50,7 +51,7 @@ use super::replay::Replayed;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use super::standby_id;
 use super::standby_status::StandbyStatus;
-use super::{DataDir, checksums, download, other_writer};
+use super::{DataDir, checksums, download, other_writer, selected};
 use crate::error::ServerError;
 use kvs_protocol::digest::digest;
 
@@ -106,8 +107,18 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) store: Option<&'a str>,
     /// The shard whose part is wanted. Without it, the backup must have no parts.
     pub(crate) shard: Option<u32>,
-    /// Whether the caller opens the restored store, which reads all of it back.
-    pub(crate) is_opened_next: bool,
+    /// The only keys that the store needs.
+    pub(crate) selection: Option<&'a Selection>,
+}
+
+/// What a restore has put into its directory.
+#[derive(Default)]
+pub(crate) struct Filled {
+    /// `None` if the backup has no part for the shard, so the shard starts empty.
+    pub(crate) totals: Option<Restored>,
+    pub(crate) replayed: Option<Replayed>,
+    /// `None` without a selection.
+    pub(crate) absent: Option<Absent>,
 }
 
 /// A completed restore.
@@ -115,11 +126,9 @@ pub(crate) struct Outcome {
     pub(crate) backup: Location,
     /// The shards that have a part in the backup; empty for a backup without shards.
     pub(crate) shards: Vec<u32>,
-    /// `None` if the backup has no part for the shard, so the shard starts empty.
-    pub(crate) totals: Option<Restored>,
     /// `None` for a backup.
     pub(crate) point: Option<Point>,
-    pub(crate) replayed: Option<Replayed>,
+    pub(crate) filled: Filled,
 }
 
 impl RestoreRequest<'_> {
@@ -184,7 +193,7 @@ impl RestoreRequest<'_> {
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
             sync_directory(self.to).map_err(failed("cannot create", &scratch))?;
         }
-        let (totals, replayed) = self.fill(&mut choice, &scratch, id).map_err(|error| {
+        let filled = self.fill(&mut choice, &scratch, id).map_err(|error| {
             let error = with_needed_volume(error, &choice, &scratch);
             // Best effort: no server opens the scratch directory, and the next run replaces it.
             if !keeps_copy {
@@ -200,7 +209,7 @@ impl RestoreRequest<'_> {
                 .map_err(failed("cannot create", self.to))?;
         }
         let Choice { location: backup, shards, point, .. } = choice;
-        Ok(Some(Outcome { backup, shards, totals, point, replayed }))
+        Ok(Some(Outcome { backup, shards, point, filled }))
     }
 
     /// The store whose data is wanted, if there is a choice. A backup names the store of shard 0.
@@ -210,14 +219,9 @@ impl RestoreRequest<'_> {
     }
 
     /// Writes the restored files and `restored.json` into the scratch directory.
-    fn fill(
-        &self,
-        choice: &mut Choice,
-        scratch: &Path,
-        id: String,
-    ) -> Result<(Option<Restored>, Option<Replayed>), ServerError> {
+    fn fill(&self, choice: &mut Choice, scratch: &Path, id: String) -> Result<Filled, ServerError> {
         let failed = failed("cannot write into", scratch);
-        let (restored, replayed) = match (&choice.part, &choice.log) {
+        let filled = match (&choice.part, &choice.log) {
             #[cfg(feature = "replication")]
             _ if let Some((name, status)) = self.standby => {
                 let follower = super::standby::Follower {
@@ -230,20 +234,28 @@ impl RestoreRequest<'_> {
                 };
                 let (chosen, totals) = follower.run()?;
                 *choice = chosen;
-                (Some(totals), None)
+                Filled { totals: Some(totals), ..Filled::default() }
             }
             #[cfg(not(feature = "replication"))]
             _ if self.standby.is_some() => {
                 let cause = "this server was built without replication, which --standby needs";
                 return Err(ServerError::Configuration(cause.into()));
             }
-            (Some((backup, checksums)), _) => {
-                (Some(download::restore(backup, checksums, scratch, self.is_opened_next)?), None)
+            (None, None) => RealStorage::create(scratch).map(|_| Filled::default()).map_err(&failed)?,
+            _ if let Some(selection) = self.selection => {
+                let selected::Selected { totals, replayed, absent } = selected::restore(choice, selection, scratch)?;
+                Filled { totals: Some(totals), replayed, absent: Some(absent) }
             }
-            (None, Some(log)) => Some(log.restore(scratch)?).unzip(),
-            (None, None) => RealStorage::create(scratch).map(|_| (None, None)).map_err(&failed)?,
+            (Some((backup, checksums)), _) => {
+                let (totals, _summaries) = download::restore(backup, checksums, scratch)?;
+                Filled { totals: Some(totals), ..Filled::default() }
+            }
+            (None, Some(log)) => {
+                let (totals, replayed) = log.restore(scratch)?;
+                Filled { totals: Some(totals), replayed: Some(replayed), absent: None }
+            }
         };
-        if let Some(store) = self.store.filter(|_| restored.is_some()) {
+        if let Some(store) = self.store.filter(|_| filled.totals.is_some()) {
             // The data goes to a different store, which needs its own ids.
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
@@ -253,10 +265,10 @@ impl RestoreRequest<'_> {
         small_file::write_json(
             scratch,
             MARKER_NAME,
-            &Note { version: VERSION, backup: id, point, is_unopened: restored.is_some() },
+            &Note { version: VERSION, backup: id, point, is_unopened: filled.totals.is_some() },
         )
         .map_err(failed)?;
-        Ok((restored, replayed))
+        Ok(filled)
     }
 
     /// Whether an earlier restore created the data directory for this store.

@@ -62,3 +62,8 @@ pub(super) fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> ServerErr
     let context = format!("{what} {}", path.display());
     move |error| ServerError::io(context.clone(), error)
 }
+
+/// Deletes the files of a directory that may be missing.
+pub(super) fn remove_files(directory: &Path) -> io::Result<()> {
+    if_exists(fs::read_dir(directory))?.into_iter().flatten().try_for_each(|file| fs::remove_file(file?.path()))
+}

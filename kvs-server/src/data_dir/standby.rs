@@ -10,8 +10,8 @@
 
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
@@ -23,7 +23,7 @@ use kvs_raft::Replay;
 
 use super::choice::{self, Choice};
 use super::replay::Log;
-use super::small_file::failed;
+use super::small_file::{failed, remove_files};
 use super::standby_id;
 use super::standby_status::StandbyStatus;
 use crate::error::ServerError;
@@ -143,11 +143,11 @@ impl Follower<'_> {
         // A key that may only read must be noticed before the store is lost.
         log.directory.register_standby(self.name).map_err(failed("cannot write", &log.directory.location.shown()))?;
         self.status.progress.send_modify(|progress| progress.at_ms = None);
-        let mut files = fs::read_dir(self.scratch).into_iter().flatten();
-        files.try_for_each(|file| fs::remove_file(file?.path())).map_err(failed("cannot clear", self.scratch))?;
-        let (totals, base) = log.copy_base(self.scratch)?;
+        remove_files(self.scratch).map_err(failed("cannot clear", self.scratch))?;
+        // The summaries would grow for as long as the standby runs.
+        let ((totals, _summaries), base) = log.copy_base(self.scratch)?;
         self.print(&format!("follows {} from the base {}", log.directory.location, base.from));
-        Ok(Replica { replay: log.open(base, self.scratch)?, totals, log })
+        Ok(Replica { replay: log.open(base, self.scratch, None)?, totals, log })
     }
 
     /// Applies new objects until the timeline ends. Returns `false` if it had ended before.
@@ -196,7 +196,7 @@ impl Follower<'_> {
             self.status.progress.send_modify(|progress| progress.at_ms = Some(replay.time().saturating_sub(lead_ms)));
         };
         publish(replay);
-        log.advance(replay, (since, lead_ms), publish)
+        log.advance(replay, (since, lead_ms), None, publish)
     }
 
     /// Publishes a problem or its end, and prints a change.

@@ -1,10 +1,12 @@
 //! Counts the reads of the work that covers a whole store, and the shape of the writes before an fsync.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvs_engine::backup::Restorer;
+use kvs_engine::backup::{Extract, Incoming, Restorer, Summaries};
 use kvs_engine::storage::Storage as _;
-use kvs_engine::{Backend as _, Clock, Error, KvStore, KvsEngine as _, Options, dump};
+use kvs_engine::verify::verify_storage;
+use kvs_engine::{Backend as _, Clock, Error, Held, KvStore, KvsEngine as _, Options, TimedChanges, dump};
 use kvs_testing::EngineCalls as _;
 
 use crate::support::counting::Counting;
@@ -31,13 +33,25 @@ fn overwritten() -> (KvStore, Arc<Counting>) {
     (store, disk)
 }
 
-/// Returns the opened copy, its directory, and its size.
-fn restored() -> (KvStore, Arc<Counting>, u64) {
-    let (backup, copy) = (Counting::new(), Counting::new());
+/// A restored store, which has just been opened.
+struct Copy {
+    store: KvStore,
+    disk: Arc<Counting>,
+    bytes: u64,
+    summaries: Option<Summaries>,
+}
+
+fn restored() -> Copy {
+    let (backup, disk) = (Counting::new(), Counting::new());
     let bytes = overwritten().0.backup_storage(&*backup, &[]).unwrap().bytes;
-    Restorer { check: &|_, _| Ok(()), is_opened_next: true }.restore_storage(&*backup, &*copy).unwrap();
+    let (_, summaries) = Restorer { check: &|_, _| Ok(()) }.restore_storage(&*backup, &*disk).unwrap();
     assert!(backup.take().read_bytes <= bytes);
-    (KvStore::open_storage(copy.clone(), options()).unwrap(), copy, bytes)
+    Copy { store: KvStore::open_storage(disk.clone(), options()).unwrap(), disk, bytes, summaries }
+}
+
+fn assert_reads_only_headers(disk: &Counting, bytes: u64) {
+    let counts = disk.take();
+    assert!(counts.reads < FEW_READS && counts.read_bytes < bytes / 100, "{counts:?}");
 }
 
 fn dumped(disk: &Arc<Counting>) -> Vec<String> {
@@ -47,17 +61,62 @@ fn dumped(disk: &Arc<Counting>) -> Vec<String> {
 }
 
 #[test]
-fn a_restore_of_overwritten_keys_reads_the_backup_and_the_copy_once() {
-    let (store, copy, bytes) = restored();
-    assert_eq!((store.count(None).unwrap(), store.count_expired([3, 999]).unwrap()), (LIVE_KEYS, [3, 10]));
-    let counts = copy.take();
-    assert!(counts.reads < FEW_READS && counts.read_bytes < bytes * 12 / 10, "{counts:?}");
+fn a_restore_of_overwritten_keys_reads_the_backup_once_and_the_copy_never() {
+    let Copy { store, disk, bytes, summaries } = restored();
+    assert_eq!(store.count(None).unwrap(), LIVE_KEYS);
+    assert_eq!(store.count_expired([3, 1_000], summaries.as_ref()).unwrap(), [3, LIVE_KEYS]);
+    assert_reads_only_headers(&disk, bytes);
+
+    assert_eq!(store.count_expired([3, 999], None).unwrap(), [3, 10]);
     assert!(store.entries("").all(|entry| entry.unwrap().value.unwrap() == [b'b'; 1000]));
+    assert!(store.verify().unwrap().is_sound());
+}
+
+#[test]
+fn a_replay_makes_at_most_one_read_for_twenty_writes() {
+    let Copy { store, disk, summaries, .. } = restored();
+    disk.take();
+    // The second turn meets the records of the first one, in segments that the restore has not seen.
+    for (byte, ends_at) in [(b'c', 2_000), (b'd', 3_000)] {
+        for key in 0..KEYS {
+            let changes = [(key.to_string().into_bytes(), Some(Held::new(vec![byte; 1000], Some(ends_at))))];
+            store
+                .replay_changes(TimedChanges { changes: &changes, contents: &[], now: 0 }, summaries.as_ref())
+                .unwrap();
+        }
+        store.flush().unwrap();
+        // The newest segment has no summaries, so these writes end it.
+        store.set("filler", vec![byte; 900_000]).unwrap();
+        kvs_testing::until("the segments are sealed", || (unsealed_segments(&disk) <= 2).then_some(()));
+    }
+    let counts = disk.take();
+    assert!(counts.reads <= 2 * KEYS / 20, "{} reads", counts.reads);
+    assert_eq!(store.count(None).unwrap(), KEYS + 1);
+    assert_eq!(store.count_expired([2_999, 3_000], summaries.as_ref()).unwrap(), [0, KEYS]);
+}
+
+fn unsealed_segments(disk: &Counting) -> usize {
+    let manifest = std::fs::read_to_string(disk.path("MANIFEST")).unwrap();
+    manifest.matches(r#""id":"#).count() - manifest.matches(r#""sealed":"#).count()
+}
+
+#[test]
+fn a_start_searches_only_the_segments_in_which_something_expires() {
+    let (store, disk) = overwritten();
+    let bytes = store.stats().disk_bytes;
+    store.close().unwrap();
+    disk.take();
+
+    let store = KvStore::open_storage(disk.clone(), Options { clock: Clock::new(|| 500), ..options() }).unwrap();
+    kvs_testing::until("the ten keys are removed", || (store.stats().keys == LIVE_KEYS - 10).then_some(()));
+    store.close().unwrap();
+    let counts = disk.take();
+    assert!(counts.read_bytes < (2 << 20).min(bytes / 3), "{} of {bytes} bytes", counts.read_bytes);
 }
 
 #[test]
 fn a_dump_reads_only_the_live_records_and_in_large_pieces() {
-    let (store, copy, bytes) = restored();
+    let Copy { store, disk: copy, bytes, .. } = restored();
     store.close().unwrap();
     copy.take();
     let mut lines = dumped(&copy);
@@ -70,14 +129,44 @@ fn a_dump_reads_only_the_live_records_and_in_large_pieces() {
 }
 
 #[test]
-fn a_scratch_copy_keeps_only_the_selected_keys() {
-    for (named, keys) in [(None, 11), (Some(vec![b"200".to_vec(), b"300".to_vec()]), 1)] {
-        let (store, copy, bytes) = restored();
-        copy.take();
-        store.close_with_only(named.as_deref(), &mut |key, _| key.starts_with(b"200")).unwrap();
-        assert_eq!(copy.take().read_bytes < bytes / 100, named.is_some());
-        assert_eq!(dumped(&copy).len(), keys);
-        assert!(copy.take().read_bytes < bytes / 10);
+fn an_extract_has_only_the_newest_state_of_its_keys() {
+    let (backup, disk) = (Counting::new(), Counting::new());
+    let bytes = overwritten().0.backup_storage(&*backup, &[]).unwrap().bytes;
+    // The key 20 was removed.
+    let is_wanted = |key: &[u8]| key.starts_with(b"200") || key == b"20";
+    let extract = Extract::begin(&*backup, &*disk, &|_, _| Ok(()), &is_wanted).unwrap();
+    assert!(extract.finish(&BTreeSet::new()).unwrap().bytes < bytes / 100);
+    assert!(backup.take().read_bytes <= bytes);
+
+    let lines = dumped(&disk);
+    assert!(lines.len() == 11 && lines.iter().all(|line| line.contains("bbbb")), "{lines:?}");
+    assert_eq!(verify_storage(&*disk).unwrap().findings, []);
+}
+
+#[test]
+fn a_new_member_opens_its_copy_without_reading_it_and_refuses_an_incomplete_one() {
+    let store = overwritten().0;
+    let receive = |skipped: &str| {
+        let (copy, disk) = (store.backup_outgoing(&[]).unwrap(), Counting::new());
+        let bytes = copy.files().iter().map(|(_, bytes)| bytes).sum();
+        let mut incoming = Incoming::begin(&disk.path(""), bytes).unwrap();
+        for (position, (name, bytes)) in copy.files().iter().enumerate().filter(|(_, (name, _))| name != skipped) {
+            let mut content = vec![0; usize::try_from(*bytes).unwrap()];
+            copy.read(position, 0, &mut content).unwrap();
+            incoming.add(name, &content).unwrap();
+        }
+        (incoming.finish().map(drop), KvStore::open_storage(disk.clone(), options()), disk, bytes)
+    };
+    let (finished, opened, disk, bytes) = receive("");
+    assert_eq!((finished, opened.unwrap().count(None)), (Ok(()), Ok(LIVE_KEYS)));
+    assert_reads_only_headers(&disk, bytes);
+
+    for skipped in ["00000002.log", "MANIFEST"] {
+        let (finished, opened, ..) = receive(skipped);
+        assert!(
+            matches!((finished, opened), (Err(Error::Corruption { .. }), Err(Error::Corruption { .. }))),
+            "{skipped}"
+        );
     }
 }
 

@@ -90,7 +90,8 @@ async fn make(state: &State, Request { from, mut session, name }: Request) -> Re
         print_info(&format!("shard {shard}: another archiver has begun the base {location}"));
         return Ok(());
     };
-    let report = backup::download_one(&mut session, &location).await;
+    let lists = Box::new(state.base_lists(from.id, from.index));
+    let report = backup::download_one(&mut session, &location, Some(lists)).await;
     // The retention deletes a reservation that stays.
     let _ = retention::delete(&reservation.parent(), [reservation.name()].into_iter());
     let bytes = report?.bytes;

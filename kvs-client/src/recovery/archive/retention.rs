@@ -5,7 +5,7 @@
 //!   their number says nothing.
 //! * Only the timelines that the running store has continued or replaced are deleted. Another one may be the last copy
 //!   of a store that has started empty.
-//! * A base is deleted before its log.
+//! * A base is deleted before its log, and a key list before the files that it covers.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -105,6 +105,10 @@ fn delete_whole(directory: &Directory) -> Result<(), Error> {
 /// there was any.
 fn delete_before(directory: &Directory, from: u64) -> Result<bool, Error> {
     let unreadable = |error| cannot_read(directory.location.shown(), &error);
+    let lists = directory.key_lists_before(from).map_err(unreadable)?;
+    if !lists.is_empty() {
+        delete(&directory.keys(), lists.into_iter())?;
+    }
     let mut bases: Vec<u64> = directory.bases().map_err(unreadable)?.into_iter().map(|(from, _)| from).collect();
     bases.sort_unstable();
     bases.dedup();

@@ -9,11 +9,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kvs_objects::Location;
+use kvs_objects::archive::keys::ObjectKeys;
 use kvs_objects::archive::{Catalogue, Directory, End, Item, LogWriter, Timeline, TimelineId};
 use kvs_protocol::archive::{Page, Progress};
 use kvs_protocol::hand_over::{Probe, ProbeReport};
 use tokio::sync::Semaphore;
 
+use super::key_lists::{BaseLists, LogLists};
 use super::progress;
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::output::print_info;
@@ -35,6 +37,7 @@ pub(super) struct State {
     listed_at: Mutex<Option<Instant>>,
     /// No request to the target happens under this lock.
     known: Mutex<Known>,
+    log_lists: LogLists,
     /// When SIGTERM arrived.
     signal_at: OnceLock<Instant>,
 }
@@ -55,9 +58,10 @@ struct Known {
 }
 
 impl State {
-    pub(super) fn new(target: Location, keep: Duration, interval: Duration) -> Self {
-        let (listed_at, known) = Default::default();
-        Self { target, keep, interval, pages: Semaphore::new(MAX_PAGES), listed_at, known, signal_at: OnceLock::new() }
+    pub(super) fn new(target: Location, keep: Duration, interval: Duration) -> Result<Self, Error> {
+        let (listed_at, known, signal_at) = Default::default();
+        let log_lists = LogLists::start(target.clone(), keep, interval)?;
+        Ok(Self { target, keep, interval, pages: Semaphore::new(MAX_PAGES), listed_at, known, log_lists, signal_at })
     }
 
     pub(super) fn begin_shutdown(&self) {
@@ -76,6 +80,11 @@ impl State {
 
     pub(super) fn directory(&self, id: TimelineId) -> Directory {
         Directory::new(&self.target, id)
+    }
+
+    /// Begins the key lists of the base with the entries up to `from`.
+    pub(super) fn base_lists(&self, id: TimelineId, from: u64) -> BaseLists {
+        BaseLists::new(self.target.clone(), id, from)
     }
 
     /// Lists the target, while the other threads go on writing. Threads that have waited together share one listing.
@@ -119,15 +128,21 @@ impl State {
         self.write(id, |directory| Ok(vec![Item::End(directory.finish(end)?)]))
     }
 
-    /// Writes a page of the log, as [`Directory::append`] does.
+    /// Writes a page of the log, as [`Directory::append`] does, and adds its keys to the next list.
     pub(super) fn append(
         &self,
         to: &mut Timeline,
         after: (u64, u64),
         page: &Page,
-        object: LogWriter,
+        (object, keys): (LogWriter, ObjectKeys),
     ) -> Result<(), Error> {
-        self.write(to.id, |directory| directory.append(to, after, page, object))
+        self.write(to.id, |directory| {
+            let items = directory.append(to, after, page, object)?;
+            if let Some(Item::Object(name, bytes)) = items.last() {
+                self.log_lists.add(directory.id, *name, *bytes, keys);
+            }
+            Ok(items)
+        })
     }
 
     /// Tells the archivers of all timelines before this one that they have lost the path.

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvs_objects::archive::keys::ObjectKeys;
 use kvs_objects::archive::{End, LogWriter, Timeline};
 use kvs_protocol::Verb;
 use kvs_protocol::archive::{LogRequest, Page, Progress};
@@ -142,10 +143,15 @@ impl Tail {
         let (state, position) = (Arc::clone(&self.state), self.position.unwrap_or_default());
         let (_turn, began) = (state.pages.acquire().await, Instant::now());
         let mut object = LogWriter::new(position.id, position.index + 1);
+        let mut keys = ObjectKeys::default();
         let progress = self.progress(position);
         self.probes.clear();
         let request = LogRequest { after: self.position.map(|it| it.entry()), progress, ..LogRequest::default() };
-        let page = page::fetch(&mut self.members.session, request, |bytes| object.write(bytes)).await?;
+        let write = |bytes: &[u8]| {
+            object.write(bytes);
+            keys.write(bytes);
+        };
+        let page = page::fetch(&mut self.members.session, request, write).await?;
         if self.position.is_none() {
             state.set_running(self.shard, None);
             let known_obstacle = self.claim.obstacle();
@@ -176,7 +182,7 @@ impl Tail {
         }
         let is_behind = position.index + page.entries < page.head.index;
         if page.entries > 0 && (self.needs_object(&timeline, position, &page) || is_behind) {
-            state.append(&mut timeline, (position.index, position.at), &page, object)?;
+            state.append(&mut timeline, (position.index, position.at), &page, (object, keys))?;
             let (index, at) = (position.index + page.entries, page.at.max(position.at));
             (self.position, self.written_at) =
                 (Some(Position { index, at, crc32c: page.last_crc32c, ..position }), began);

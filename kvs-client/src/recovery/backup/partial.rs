@@ -18,10 +18,23 @@ use super::sink::Sink;
 use crate::error::Error;
 use crate::transfer::files::is_plain_name;
 
+/// Sees the files of a backup as they arrive.
+pub(in crate::recovery) trait FileObserver {
+    /// Takes the next bytes of a file.
+    fn data(&mut self, bytes: &[u8]);
+
+    /// The file is complete.
+    fn end_file(&mut self, name: &str, sha256: &str);
+
+    /// All files have arrived intact.
+    fn end_backup(&mut self);
+}
+
 /// A backup in progress.
 pub(super) struct PartialBackup {
     location: Location,
     sink: Box<dyn Sink>,
+    pub(super) observer: Option<Box<dyn FileObserver>>,
     /// The name and the checksum of the file that is being received.
     file: Option<(String, Context)>,
     checksums: Checksums,
@@ -52,7 +65,7 @@ impl PartialBackup {
         };
         let (location, checksums, prefix, received) =
             (location.clone(), Checksums::default(), String::new(), Totals::default());
-        Ok(Self { location, sink, file: None, checksums, bytes: 0, prefix, received })
+        Ok(Self { location, sink, observer: None, file: None, checksums, bytes: 0, prefix, received })
     }
 
     /// Puts the next files into the part of a shard.
@@ -80,6 +93,9 @@ impl PartialBackup {
         };
         self.sink.data(bytes)?;
         checksum.update(bytes);
+        if let Some(observer) = &mut self.observer {
+            observer.data(bytes);
+        }
         self.bytes += bytes.len() as u64;
         self.received.bytes += bytes.len() as u64;
         self.received.crc32c = crc32c::crc32c_append(self.received.crc32c, bytes);
@@ -93,7 +109,11 @@ impl PartialBackup {
 
     fn end_file(&mut self) {
         if let Some((name, checksum)) = self.file.take() {
-            self.checksums.0.insert(name, hex::encode(checksum.finish()));
+            let sha256 = hex::encode(checksum.finish());
+            if let Some(observer) = &mut self.observer {
+                observer.end_file(&name, &sha256);
+            }
+            self.checksums.0.insert(name, sha256);
         }
     }
 
@@ -127,6 +147,9 @@ impl PartialBackup {
     }
 
     fn commit(&mut self, last_sequence: u64) -> Result<BackupReport, Error> {
+        if let Some(observer) = &mut self.observer {
+            observer.end_backup();
+        }
         let checksums = self.checksums.to_text(&self.location.name());
         self.sink.commit(&checksums)?;
         let sha256 = hex::encode(digest(&SHA256, checksums.as_bytes()));

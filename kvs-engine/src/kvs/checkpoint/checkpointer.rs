@@ -21,12 +21,12 @@ use std::time::{Duration, Instant};
 use super::delta::LastCheckpoint;
 use super::lines::Covered;
 use super::scheduler::CheckpointScheduler;
-use super::writer::Writer;
-use super::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
+use super::writer::{Writer, shards_to_write};
+use super::{CHECKPOINT_NAME, MIN_LOG_BYTES, NEW_CHECKPOINT_NAME};
 use crate::error::{Error, Result};
 use crate::interface::stats::microseconds;
 use crate::kvs::background::Background;
-use crate::kvs::index::{Index, SHARDS, shards_of};
+use crate::kvs::index::Index;
 use crate::kvs::location::Location;
 use crate::kvs::rate_limiter::RateLimiter;
 use crate::kvs::response::StoreLog;
@@ -36,9 +36,6 @@ use crate::storage::{StorageFile, remove_if_exists};
 use crate::system::sync::atomic::{AtomicU64, Ordering};
 use crate::system::sync::{Arc, Lock as _, Mutex};
 
-/// At a clean shutdown, no checkpoint is written if the log has grown by fewer bytes than this. Replaying so few bytes
-/// takes only a few milliseconds.
-const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
 /// How often a checkpoint checks the log's growth while it is paused by the rate limit.
 const THROTTLE_STEP: Duration = Duration::from_millis(5);
 
@@ -78,7 +75,7 @@ impl Checkpointer {
     /// Writes a checkpoint after the log was sealed, if that makes the store open faster next time. The caller must
     /// hold the guard from `Background::begin_job`.
     pub(in crate::kvs) fn write_at_close(&self) {
-        let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
+        let min_bytes = self.options.checkpoint_bytes.min(MIN_LOG_BYTES);
         let has_deltas = self.last.locked().has_deltas();
         if has_deltas || self.scheduler.grown_bytes() >= min_bytes {
             // Write a full checkpoint instead of a delta: no request is waiting, and a full checkpoint is the fastest
@@ -88,7 +85,7 @@ impl Checkpointer {
     }
 
     /// Writes a full checkpoint without a rate limit. The caller must hold the guard from `Background::begin_job`.
-    pub(in crate::kvs) fn write_full(&self) {
+    fn write_full(&self) {
         self.last.locked().ends.clear();
         self.checkpoint(None);
     }
@@ -185,19 +182,11 @@ impl Checkpointer {
     ) -> Result<Option<LastCheckpoint>> {
         // Read the segment list before reading `sequence`. This order guarantees that a segment listed as sealed has no
         // record above `sequence`.
-        let segments = self.log.segments.all();
+        let listed = self.log.segments.all();
         // Each visible record either has its index entry already, or its writer still holds the shard's lock. The loop
         // below locks each shard before copying it, so the copy includes the entry in both cases.
-        let ends = segments.iter().map(|segment| (segment.id, segment.written.load(Ordering::Acquire))).collect();
-        let segments: Vec<Covered> = segments
-            .into_iter()
-            .map(|segment| Covered {
-                slot: segment.slot(),
-                id: segment.id,
-                sealed_bytes: segment.sealed.get().map(|sealed| sealed.bytes),
-                kept_bytes: segment.kept_bytes(),
-            })
-            .collect();
+        let ends = listed.iter().map(|segment| (segment.id, segment.written.load(Ordering::Acquire))).collect();
+        let mut segments: Vec<Covered> = listed.iter().map(|segment| Covered::of(segment)).collect();
         // The thread that appends a record updates the index before it releases the shard's lock. So the shard copies
         // below include every record up to `sequence`.
         let sequence = self.log.commit.appended_sequence();
@@ -207,12 +196,8 @@ impl Checkpointer {
             None => Writer::begin(file, sequence, self.log.segments.log(), self.index.hash_key()),
         };
         let mut written_bytes = 0;
-        // Leave out unused spaces, so that programs without databases can read the checkpoint of database 0.
-        let spaces = self.index.spaces().filter(|space| *space == 0 || self.index.is_used(*space));
-        for number in spaces.flat_map(shards_of) {
-            if number > 0 && number % SHARDS == 0 {
-                writer.space(number / SHARDS);
-            }
+        for number in shards_to_write(&self.index) {
+            writer.begin_shard(number);
             let mut shard = self.index.lock_shard(number);
             // A full checkpoint does not need the list of removals. Call `take_removed` anyway, because the call makes
             // the shard start recording removals for the next delta.
@@ -232,6 +217,10 @@ impl Checkpointer {
             if let Some(limiter) = limiter {
                 self.throttle(limiter, bytes, written_bytes, counted)?;
             }
+        }
+        // A writer lowers the first expiry under the lock of its shard, so only now it covers each record up to `sequence`.
+        for (covered, segment) in segments.iter_mut().zip(&listed) {
+            covered.first_expiry = Covered::of(segment).first_expiry;
         }
         self.log.commit.wait_until_synced()?;
         let bytes = writer.finish(segments).map_err(failed)?;

@@ -6,14 +6,37 @@
 use std::io;
 
 use super::lines::{Covered, Payload};
-use super::{VERSION, block};
-use crate::kvs::index::HashKey;
+use super::{Start, VERSION, block};
+use crate::kvs::index::{HashKey, Index, SHARDS, shards_of};
 use crate::kvs::location::Location;
 use crate::log::format::file::json_line;
+use crate::log::format::manifest::Manifest;
+use crate::log::segments::segment::Segment;
 use crate::storage::{StorageFile, write_all_at};
+use crate::system::sync::Arc;
 
 /// The buffer is written when it has this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
+
+/// Writes the checkpoint of a store that is not open, and whose records are all durable and in the index.
+pub(in crate::kvs) fn write_at_rest(
+    file: &dyn StorageFile,
+    manifest: &Manifest,
+    Start { index, .. }: &Start,
+    segments: &[Arc<Segment>],
+) -> io::Result<()> {
+    let mut writer = Writer::begin(file, manifest.durable, &manifest.log, index.hash_key());
+    for number in shards_to_write(index) {
+        writer.begin_shard(number);
+        writer.block(&Vec::from_iter(index.lock_shard(number).entries_from(0)))?;
+    }
+    writer.finish(segments.iter().map(|segment| Covered::of(segment)).collect()).map(drop)
+}
+
+/// Leaves out the shards of unused spaces.
+pub(super) fn shards_to_write(index: &Index) -> impl Iterator<Item = usize> {
+    index.spaces().filter(|space| *space == 0 || index.is_used(*space)).flat_map(shards_of)
+}
 
 /// Writes a full checkpoint or one delta.
 pub(super) struct Writer<'a> {
@@ -39,6 +62,13 @@ impl<'a> Writer<'a> {
     /// Begins a delta after the first `bytes` bytes of the file.
     pub(super) fn append_at(bytes: u64, file: &'a dyn StorageFile, sequence: u64) -> Self {
         Self { file, sequence, entries: 0, buffer: Vec::new(), offset: bytes }
+    }
+
+    /// Writes the line that comes before the block of this shard, if it has one.
+    pub(super) fn begin_shard(&mut self, number: usize) {
+        if number > 0 && number.is_multiple_of(SHARDS) {
+            self.space(number / SHARDS);
+        }
     }
 
     /// Begins the blocks of a space other than the first.

@@ -46,7 +46,7 @@ pub(super) fn check_without_manifest(
 }
 
 /// Checks the segments that a manifest lists.
-pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> Result<()> {
+pub(super) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> Result<()> {
     let mut open = Vec::new();
     let mut expected = manifest.sealed_through + 1;
     let progress = Progress::new("verifying the data", manifest.sealed_bytes());
@@ -84,7 +84,7 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
 }
 
 /// Checks the header of a segment, and returns where its records begin.
-pub(crate) fn check_header(path: &Path, bytes: &[u8], log: &str, id: u64, report: &mut Report) -> usize {
+fn check_header(path: &Path, bytes: &[u8], log: &str, id: u64, report: &mut Report) -> usize {
     header_bytes_of(bytes, log, id).unwrap_or_else(|| {
         report.add_damaged_header(path);
         scan::next_line(bytes, 1).unwrap_or(bytes.len())
@@ -115,7 +115,7 @@ fn read(storage: &dyn Storage, name: &str, is_sealed: bool, report: &mut Report)
 }
 
 /// Checks a sealed segment: every damaged or missing record is a finding.
-pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Sealed, holds: Holds, report: &mut Report) {
+pub(super) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Sealed, holds: Holds, report: &mut Report) {
     let count = |report: &Report| (report.findings.len(), report.further_damage);
     let before = count(report);
     let length = bytes.len() as u64;

@@ -185,9 +185,14 @@ impl Manifest {
     /// # Errors
     /// [`Error::Corruption`] if it is damaged, [`Error::WrongFolder`] if another version wrote it.
     pub(crate) fn read(storage: &dyn Storage) -> Result<Option<Self>> {
-        let path = storage.path(MANIFEST_NAME);
+        Self::read_file(storage, MANIFEST_NAME)
+    }
+
+    /// As [`read`](Self::read), for a manifest with another name.
+    pub(crate) fn read_file(storage: &dyn Storage, name: &str) -> Result<Option<Self>> {
+        let path = storage.path(name);
         let corrupt = |reason: &str| Error::corrupt(&path, reason);
-        let file = match storage.open_to_read(MANIFEST_NAME) {
+        let file = match storage.open_to_read(name) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if is_not_regular_file(&error) => return Err(corrupt("MANIFEST is not a regular file")),

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::log::format::manifest::Sealed;
+use crate::log::segments::segment::Segment;
+use crate::system::sync::atomic::Ordering;
 
 /// The part of a log that a checkpoint covers.
 #[derive(Debug, Default)]
@@ -21,7 +23,7 @@ pub(crate) struct CheckpointState {
 }
 
 /// The checkpoint file's entry for one covered segment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Covered {
     /// The slot by which the checkpoint refers to the segment.
@@ -33,6 +35,22 @@ pub(crate) struct Covered {
     /// The size in bytes of the removal records that a compaction could not drop.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) kept_bytes: u64,
+    /// When the segment must be searched for expired keys; `None` if none of its keys expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_expiry: Option<u64>,
+}
+
+impl Covered {
+    /// The entry for a segment as it is now.
+    pub(crate) fn of(segment: &Segment) -> Self {
+        Self {
+            slot: segment.slot(),
+            id: segment.id,
+            sealed_bytes: segment.sealed.get().map(|sealed| sealed.bytes),
+            kept_bytes: segment.kept_bytes(),
+            first_expiry: Some(segment.first_expiry.load(Ordering::Acquire)).filter(|at| *at < u64::MAX),
+        }
+    }
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

@@ -28,7 +28,7 @@ pub(crate) type Record<'a> = (u64, Line<'a>);
 /// The memory limit for segments that are read in parallel, in bytes. A single larger segment may exceed it.
 const READ_BYTES: u64 = 64 * 1024 * 1024;
 /// How many records one call of `visit` receives. Batching lets the callback prefetch memory for all of them.
-pub(super) const VISIT_RECORDS: usize = 32;
+pub(crate) const VISIT_RECORDS: usize = 32;
 
 /// An unsealed segment, with its bytes and the result of scanning them.
 pub(crate) struct Open {
@@ -129,18 +129,28 @@ impl Opening<'_> {
     fn visit_sealed(&self, segment: &Arc<Segment>, sealed: Sealed, bytes: &mut Vec<u8>) -> Result<()> {
         bytes.resize(usize_of(segment.capacity), 0);
         read_exact_at(segment.file.as_ref(), bytes, 0).map_err(|error| self.read_failed(segment, error))?;
+        self.visit_lines(segment, bytes, Some(sealed))?;
+        segment.mark_sealed(sealed);
+        segment.was_walked.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Verifies and visits the records in the `bytes` of a sealed segment, and returns their summary. They must be the
+    /// `listed` ones, if the manifest is known.
+    pub(crate) fn visit_lines(&self, segment: &Arc<Segment>, bytes: &[u8], listed: Option<Sealed>) -> Result<Sealed> {
         let corrupt = |offset, sequence, reason: &str| segment.corruption(self.storage, offset, sequence, reason);
-        let mut expected = sealed.first;
+        let compacted_at = listed.and_then(|listed| listed.compacted_at);
+        let may_have_gaps = listed.is_none() || compacted_at.is_some();
+        let mut expected = listed.map_or(0, |listed| listed.first);
         let mut batch = Vec::with_capacity(VISIT_RECORDS);
-        // The sequence and offset of each record, for finding duplicates. They are collected only for the output of a
-        // compaction, whose sequences are not consecutive.
+        // The sequence and offset of each record, for finding duplicates among sequences that are not consecutive.
         let mut records = Vec::new();
-        let mut found = Sealed { bytes: segment.header_bytes, compacted_at: sealed.compacted_at, ..Sealed::default() };
-        while found.bytes < sealed.bytes {
+        let mut found = Sealed { bytes: segment.header_bytes, compacted_at, ..Sealed::default() };
+        while found.bytes < bytes.len() as u64 {
             let (offset, start) = (found.bytes, usize_of(found.bytes));
             let line =
                 frame::read_line(&bytes[start..]).map_err(|defect| corrupt(offset, expected, defect.reason()))?;
-            if sealed.compacted_at.is_some() {
+            if may_have_gaps {
                 records.push((line.sequence, start));
             } else if line.sequence != expected {
                 return Err(corrupt(offset, expected, &frame::out_of_order(line.sequence, expected)));
@@ -149,16 +159,13 @@ impl Opening<'_> {
             found.add(line.sequence, line.bytes() as u64);
             expected = line.sequence.saturating_add(1);
         }
-        if found != sealed {
-            return Err(corrupt(found.bytes, sealed.last, "records are missing"));
+        if let Some(listed) = listed.filter(|listed| *listed != found) {
+            return Err(corrupt(found.bytes, listed.last, "records are missing"));
         }
         if let Some((sequence, offset)) = scan::repeated(records) {
             return Err(corrupt(offset as u64, sequence, "the record exists twice"));
         }
-        (self.visit)(&self.table, segment, &batch)?;
-        segment.mark_sealed(sealed);
-        segment.was_walked.store(true, Ordering::Relaxed);
-        Ok(())
+        (self.visit)(&self.table, segment, &batch).map(|()| found)
     }
 
     /// Adds a record to the batch, and visits the batch when it is full. Skips group announcements and records that the

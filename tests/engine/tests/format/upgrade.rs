@@ -41,6 +41,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-11", 11),
     ("release-cd639b1b", 11),
     ("release-428a19c0", 11),
+    ("checkpoint-5", 7),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -55,6 +56,7 @@ const CHECKPOINTS: &[(&str, u32)] = &[
     ("format-5", 4),
     ("format-6", 4),
     ("release-a4c32e31", 4),
+    ("checkpoint-5", 5),
 ];
 
 /// The fixtures with a running flush. Their version ends with that flush.

@@ -14,7 +14,7 @@ fn place(offset: u64) -> Location {
 }
 
 fn covered(slot: u32, id: u64) -> Covered {
-    Covered { slot, id, sealed_bytes: Some(9), kept_bytes: 0 }
+    Covered { slot, id, sealed_bytes: Some(9), ..Covered::default() }
 }
 
 #[test]

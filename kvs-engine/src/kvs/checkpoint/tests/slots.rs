@@ -62,7 +62,7 @@ fn storage_with_slot(slot: u32) -> MemoryStorage {
     index.for_each_shard(|shard| {
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
     });
-    writer.finish(vec![Covered { slot, id: 2, sealed_bytes: Some(bytes), kept_bytes: 0 }]).unwrap();
+    writer.finish(vec![Covered { slot, id: 2, sealed_bytes: Some(bytes), ..Covered::default() }]).unwrap();
     storage
 }
 
@@ -83,7 +83,13 @@ fn an_out_of_range_slot_makes_a_checkpoint_unusable() {
     assert!(read(&storage, &test_manifest(&storage)).is_ok());
     let storage = storage_with_slot(0);
     let sealed_bytes = storage.open(&name_of(2)).unwrap().length().ok();
-    put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: u32::MAX, id: 2, sealed_bytes, kept_bytes: 0 }]);
+    put_empty(
+        &storage,
+        1,
+        LOG,
+        HashKey([7; 16]),
+        vec![Covered { slot: u32::MAX, id: 2, sealed_bytes, ..Covered::default() }],
+    );
     let unusable = read(&storage, &test_manifest(&storage)).err();
     assert!(matches!(unusable, Some(Unusable::Damaged(_))), "{unusable:?}");
 }
@@ -100,7 +106,7 @@ fn a_duplicate_segment_makes_a_checkpoint_unusable() {
     index.for_each_shard(|shard| {
         writer.block(&shard.entries_from(0).collect::<Vec<_>>()).unwrap();
     });
-    let listed = |slot| Covered { slot, id: 2, sealed_bytes: Some(bytes), kept_bytes: 0 };
+    let listed = |slot| Covered { slot, id: 2, sealed_bytes: Some(bytes), ..Covered::default() };
     writer.finish(vec![listed(0), listed(1)]).unwrap();
     storage.rename("other", CHECKPOINT_NAME).unwrap();
     // If recovery accepted this checkpoint, the entry with slot 0 would refer to a segment that does not exist.
@@ -113,7 +119,13 @@ fn a_duplicate_segment_makes_a_checkpoint_unusable() {
 fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     for sealed_bytes in [None, Some(7)] {
         let storage = storage_with_slot(0);
-        put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![Covered { slot: 0, id: 2, sealed_bytes, kept_bytes: 0 }]);
+        put_empty(
+            &storage,
+            1,
+            LOG,
+            HashKey([7; 16]),
+            vec![Covered { slot: 0, id: 2, sealed_bytes, ..Covered::default() }],
+        );
         let store = KvStore::open_storage(Arc::new(storage), Options::default()).unwrap();
         assert_eq!(store.get("old").unwrap(), Some("old".into()), "{sealed_bytes:?}");
     }
@@ -125,7 +137,7 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // Use the correct length, because a wrong length would make the checkpoint unusable by itself.
     let sealed_bytes = storage_with_slot(0).open(&name_of(2)).unwrap().length().ok();
-    let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes };
+    let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes, first_expiry: None };
     for known in [known(u64::MAX, 0), known(MAX_NUMBER + 1, 0), known(2, u64::MAX), known(2, MAX_FILE_BYTES + 1)] {
         let storage = storage_with_slot(0);
         put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![known]);

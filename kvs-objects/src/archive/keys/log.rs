@@ -1,0 +1,184 @@
+//! The lists of the log name the objects that change each key. An entry has only effects, so a restore of some keys needs
+//! only the newest object of each.
+//!
+//! Invariants:
+//! * An object counts as covered only with the listed name and size, and only if the replay includes all its entries.
+//! * Objects may overlap, and a replay passes each entry once. So an object that overlaps a needed one is not skipped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::{Duration, Instant};
+
+use super::file_keys::{FileKeys, memory_of};
+use super::forms::{Key, keys_of_entry};
+use super::list::{Found, KeyList, LIST_MEMORY_BYTES};
+use super::names::Subject;
+use super::ranges::KeyRanges;
+use crate::archive::layout::{Directory, ObjectName, TimelineId};
+
+/// A list ends when its objects have this size. A restore reads up to this much of the log that no list covers yet.
+const MAX_COVERED_BYTES: u64 = 32 << 20;
+/// The memory for the newest object of each wanted key. All objects of further keys count as needed.
+const MAX_NEWEST_BYTES: usize = 8 << 20;
+/// The memory that a further object of a known key takes in a list.
+const POSITION_BYTES: usize = size_of::<u32>();
+/// What the allocator gives to the positions of a key, at least.
+const MIN_POSITIONS_BYTES: usize = 32;
+
+/// The first and the last entry of an object, its time and its size.
+type CoveredObject = (u64, u64, u64, u64);
+
+/// Collects the keys of one object of the log from the bytes of its entries.
+pub struct ObjectKeys(FileKeys<()>);
+
+impl Default for ObjectKeys {
+    fn default() -> Self {
+        Self(FileKeys::new(|line| Some((keys_of_entry(line.bytes)?, ()))))
+    }
+}
+
+impl ObjectKeys {
+    /// Takes the next bytes of the entries.
+    pub fn write(&mut self, bytes: &[u8]) {
+        self.0.write(bytes);
+    }
+}
+
+/// Makes the next list of a timeline's log.
+pub struct LogLister {
+    timeline: TimelineId,
+    began: Instant,
+    objects: Vec<CoveredObject>,
+    /// The positions in `objects` of those that change each key.
+    keys: BTreeMap<Key, Vec<u32>>,
+    memory: usize,
+}
+
+impl LogLister {
+    /// The memory for the listers of all shards together.
+    pub const MAX_MEMORY_BYTES: usize = LIST_MEMORY_BYTES;
+
+    /// Begins a list.
+    #[must_use]
+    pub fn new(timeline: TimelineId) -> Self {
+        Self { timeline, began: Instant::now(), objects: Vec::new(), keys: BTreeMap::new(), memory: 0 }
+    }
+
+    /// Adds an object that was uploaded with this name and size.
+    pub fn add(&mut self, ObjectName { first, last, at }: ObjectName, bytes: u64, keys: ObjectKeys) {
+        let Some((keys, position)) = keys.0.finish().zip(u32::try_from(self.objects.len()).ok()) else { return };
+        self.objects.push((first, last, at, bytes));
+        for key in keys.into_keys() {
+            let memory_of_new_key = memory_of(&key) + MIN_POSITIONS_BYTES;
+            let positions = self.keys.entry(key).or_default();
+            self.memory += if positions.is_empty() { memory_of_new_key } else { 2 * POSITION_BYTES };
+            positions.push(position);
+        }
+    }
+
+    /// About how much memory the keys take.
+    #[must_use]
+    pub const fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// Whether the list covers enough of the log, or has reached `max_age`.
+    #[must_use]
+    pub fn is_due(&self, max_age: Duration) -> bool {
+        self.objects.iter().map(|(.., bytes)| bytes).sum::<u64>() >= MAX_COVERED_BYTES
+            || self.began.elapsed() >= max_age
+    }
+
+    /// The list; `None` if it covers no object.
+    #[must_use]
+    pub fn finish(self) -> Option<KeyList> {
+        let &(first, _, at, _) = self.objects.iter().min()?;
+        let last = self.objects.iter().map(|(_, last, ..)| *last).max()?;
+        Some(KeyList::new(self.timeline, Subject::Log { first, last, at }, self.objects, self.keys))
+    }
+}
+
+/// The objects of the log that a restore of some keys does not need. By default there are none.
+#[derive(Debug, Default)]
+pub struct Skippable(BTreeSet<(ObjectName, u64)>);
+
+impl Skippable {
+    pub(in crate::archive) fn contains(&self, object: &(ObjectName, u64)) -> bool {
+        self.0.contains(object)
+    }
+}
+
+/// The objects that the wanted keys need.
+#[derive(Default)]
+struct Needed {
+    newest: BTreeMap<Key, ObjectName>,
+    memory: usize,
+    /// The other needed objects.
+    others: BTreeSet<ObjectName>,
+}
+
+impl Needed {
+    /// Takes note of an object that changes a key, unless a newer one does.
+    fn add_if_newest(&mut self, key: Key, object: ObjectName) {
+        if let Some(known) = self.newest.get_mut(&key) {
+            *known = std::cmp::max_by_key(*known, object, |name| name.last);
+        } else if self.memory < MAX_NEWEST_BYTES {
+            self.memory += memory_of(&key);
+            self.newest.insert(key, object);
+        } else {
+            self.others.insert(object);
+        }
+    }
+
+    /// The entries of the needed objects: the last one of each stretch, by its first one.
+    fn into_stretches(mut self) -> BTreeMap<u64, u64> {
+        self.others.extend(self.newest.into_values());
+        let mut stretches = BTreeMap::new();
+        for ObjectName { first, last, .. } in self.others {
+            match stretches.last_entry() {
+                Some(mut open) if first <= *open.get() => *open.get_mut() = last.max(*open.get()),
+                _ => drop(stretches.insert(first, last)),
+            }
+        }
+        stretches
+    }
+}
+
+impl Directory {
+    /// Finds the objects that don't matter for these `keys`, in a replay from the entry `after` to the entry `last` or the
+    /// time `until`. Of the keys with the prefix `in_order`, each change matters.
+    pub fn find_skippable(
+        &self,
+        keys: &KeyRanges,
+        in_order: &[u8],
+        (after, last, until): (u64, u64, u64),
+    ) -> io::Result<Skippable> {
+        let (mut covered, mut needed) = (BTreeSet::new(), Needed::default());
+        let is_replayed = |subject| match subject {
+            Subject::Log { first, last: own_last, at } => own_last > after && first <= last && at <= until,
+            Subject::Base { .. } => false,
+        };
+        let is_whole = |name: &ObjectName| name.last <= last && name.at <= until;
+        self.search_key_lists(is_replayed, keys, |Found { files, lines }: Found<CoveredObject, Vec<usize>>| {
+            if lines.iter().flat_map(|(_, positions)| positions).any(|position| *position >= files.len()) {
+                return Ok(());
+            }
+            let objects: Vec<_> =
+                files.into_iter().map(|(first, last, at, bytes)| (ObjectName { first, last, at }, bytes)).collect();
+            for (key, positions) in lines {
+                let changes = positions.into_iter().map(|position| objects[position].0).filter(is_whole);
+                if key.0.starts_with(in_order) {
+                    needed.others.extend(changes);
+                } else if let Some(newest) = changes.max_by_key(|name| name.last) {
+                    needed.add_if_newest(key, newest);
+                }
+            }
+            covered.extend(objects.into_iter().filter(|(name, _)| is_whole(name)));
+            Ok(())
+        })?;
+
+        let needed = needed.into_stretches();
+        covered.retain(|(name, _)| needed.range(..=name.last).next_back().is_none_or(|(_, last)| *last < name.first));
+        Ok(Skippable(covered))
+    }
+}
