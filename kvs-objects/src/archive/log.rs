@@ -69,49 +69,77 @@ pub fn read_available<E>(
     skippable: &Skippable,
     mut apply: impl FnMut(u64, &[&[u8]]) -> Result<bool, E>,
 ) -> io::Result<Result<Option<u64>, E>> {
-    let (mut after, mut checksum, mut sound_until, mut text) = (base, None, None, Vec::new());
+    let mut reader = LogReader { directory, after: base, checksum: None, sound_until: None };
+    let mut text = Vec::new();
     for hour in directory.hours(since)? {
         let mut listed = Directory::objects(&hour)?;
         listed.retain(|(name, _)| name.last > base);
         let needed: Vec<_> = listed.iter().copied().filter(|object| !skippable.contains(object)).collect();
         let mut downloads = download(directory, &needed);
         for object @ (name, _) in listed {
-            let known = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
-            let refused = |cause: &str| refusal(directory, name, cause, sound_until);
-            let goes_on = if skippable.contains(&object) {
-                if name.last <= after {
-                    continue;
-                }
-                checksum = None;
-                apply(name.last, &[])
+            if name.first > reader.after + 1 {
+                return Err(missing(reader.after));
+            }
+            let new = if skippable.contains(&object) {
+                reader.skip(name)
             } else {
-                let compressed = downloads.next().expect("each needed object is downloaded")?;
-                let entries =
-                    decode(&compressed, &mut text, directory.id, name).ok_or_else(|| refused("is damaged"))?;
-                let Some((known, new)) = usize::try_from(known).ok().and_then(|it| entries.split_at_checked(it)) else {
-                    continue;
-                };
-                if known.last().zip(checksum).is_some_and(|(entry, checksum)| crc32c::crc32c(entry) != checksum) {
-                    return Err(refused("is of another copy of the store than the one before it"));
-                }
-                checksum = entries.last().map(|entry| crc32c::crc32c(entry));
-                apply(after, new)
+                reader.decode(name, &downloads.next().expect("each needed object is downloaded")?, &mut text)?
             };
+            let Some(new) = new else { continue };
+            let goes_on = apply(name.last - new.len() as u64, &new);
             if !matches!(goes_on, Ok(true)) {
                 return Ok(goes_on.map(|_| None));
             }
-            (after, sound_until) = (name.last, Some(name.at.saturating_sub(lead_ms + 1)));
+            reader.after = name.last;
+            reader.sound_until = Some(name.at.saturating_sub(lead_ms + 1));
         }
     }
-    Ok(Ok(Some(after)))
+    Ok(Ok(Some(reader.after)))
 }
 
-/// The error for an object that can't be applied. The objects before it reach the time `sound_until`.
-fn refusal(directory: &Directory, name: ObjectName, cause: &str, sound_until: Option<u64>) -> io::Error {
-    let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
-    let advice = "if the store still runs, delete that object, and its archiver makes a new base";
-    let earlier = sound_until.map(works).unwrap_or_default();
-    invalid(format!("the object {} {cause}{earlier} ({advice})", directory.object(name).name()))
+/// How far a log has been read. Its methods return the entries of an object that are new; `None` if the object ends
+/// before the last entry so far.
+struct LogReader<'a> {
+    directory: &'a Directory,
+    /// The index of the last entry, and its checksum if it was read.
+    after: u64,
+    checksum: Option<u32>,
+    /// The time that the objects so far reach.
+    sound_until: Option<u64>,
+}
+
+impl LogReader<'_> {
+    fn skip<'t>(&mut self, name: ObjectName) -> Option<Vec<&'t [u8]>> {
+        if name.last <= self.after {
+            return None;
+        }
+        self.checksum = None;
+        Some(Vec::new())
+    }
+
+    fn decode<'t>(
+        &mut self,
+        name: ObjectName,
+        compressed: &[u8],
+        text: &'t mut Vec<u8>,
+    ) -> io::Result<Option<Vec<&'t [u8]>>> {
+        let entries = decode(compressed, text, self.directory.id, name);
+        let entries = entries.ok_or_else(|| self.refusal(name, "is damaged"))?;
+        let known = usize::try_from(self.after + 1 - name.first).unwrap_or(usize::MAX);
+        let Some((known, new)) = entries.split_at_checked(known) else { return Ok(None) };
+        if known.last().zip(self.checksum).is_some_and(|(entry, checksum)| crc32c::crc32c(entry) != checksum) {
+            return Err(self.refusal(name, "is of another copy of the store than the one before it"));
+        }
+        self.checksum = entries.last().map(|entry| crc32c::crc32c(entry));
+        Ok(Some(new.to_vec()))
+    }
+
+    fn refusal(&self, name: ObjectName, cause: &str) -> io::Error {
+        let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
+        let advice = "if the store still runs, delete that object, and its archiver makes a new base";
+        let earlier = self.sound_until.map(works).unwrap_or_default();
+        invalid(format!("the object {} {cause}{earlier} ({advice})", self.directory.object(name).name()))
+    }
 }
 
 fn invalid(cause: String) -> io::Error {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: its memory is bounded. It gives up on a file with too many keys, a very long line or an unknown form.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 use super::forms::Key;
 
@@ -74,9 +74,13 @@ impl<V: Copy + Ord> FileKeys<V> {
         self.offset += bytes.len() as u64 + 1;
         let known = self.keys.as_mut()?;
         for key in keys {
-            let (memory, count) = (memory_of(&key), known.len());
-            known.entry(key).and_modify(|old| *old = value.max(*old)).or_insert(value);
-            self.key_bytes += memory * (known.len() - count);
+            match known.entry(key) {
+                Entry::Occupied(mut old) => *old.get_mut() = value.max(*old.get()),
+                Entry::Vacant(new) => {
+                    self.key_bytes += memory_of(new.key());
+                    new.insert(value);
+                }
+            }
         }
         (self.key_bytes <= MAX_KEY_BYTES).then_some(())
     }

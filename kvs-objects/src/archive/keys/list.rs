@@ -73,7 +73,9 @@ impl KeyList {
         files: Vec<impl Serialize>,
         lines: impl IntoIterator<Item = (Key, V)>,
     ) -> Self {
-        let (mut blocks, mut body, mut last_key) = (Vec::new(), Vec::new(), Key::default());
+        let mut blocks = Vec::new();
+        let mut body = Vec::new();
+        let mut last_key = Key::default();
         let mut lines = lines.into_iter().peekable();
         while let Some(first_key) = lines.peek().map(|(key, _)| key.clone()) {
             let mut text = Vec::new();
@@ -137,7 +139,8 @@ impl Directory {
         }
 
         let next_keys = header.blocks.iter().skip(1).map(|Block(key, ..)| key).chain([&header.last_key]);
-        let (mut blocks, mut offset) = (Vec::new(), name.header_bytes);
+        let mut blocks = Vec::new();
+        let mut offset = name.header_bytes;
         for (Block(first_key, length, checksum), next_key) in header.blocks.iter().zip(next_keys) {
             let place = offset..offset + u64::from(*length);
             offset = place.end;

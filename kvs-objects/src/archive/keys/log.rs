@@ -108,40 +108,75 @@ impl Skippable {
     }
 }
 
-/// The objects that the wanted keys need.
-#[derive(Default)]
-struct Needed {
+/// Finds the objects that some keys need, among those that the lists cover.
+struct Search<'a> {
+    /// Of the keys with this prefix, each change matters.
+    in_order: &'a [u8],
+    /// The replay ends after this entry, or at this time.
+    last: u64,
+    until: u64,
+    covered: BTreeSet<(ObjectName, u64)>,
     newest: BTreeMap<Key, ObjectName>,
-    memory: usize,
-    /// The other needed objects.
-    others: BTreeSet<ObjectName>,
+    newest_memory: usize,
+    /// The needed objects besides those in `newest`.
+    needed: BTreeSet<ObjectName>,
 }
 
-impl Needed {
+impl Search<'_> {
+    fn add_list(&mut self, Found { files, lines }: Found<CoveredObject, Vec<usize>>) {
+        if lines.iter().flat_map(|(_, positions)| positions).any(|position| *position >= files.len()) {
+            return;
+        }
+        let objects: Vec<Option<(ObjectName, u64)>> = files.into_iter().map(|file| self.if_replayed(file)).collect();
+        for (key, positions) in lines {
+            let changes = positions.into_iter().filter_map(|position| objects[position]).map(|(name, _)| name);
+            if key.0.starts_with(self.in_order) {
+                self.needed.extend(changes);
+            } else if let Some(newest) = changes.max_by_key(|name| name.last) {
+                self.add_if_newest(key, newest);
+            }
+        }
+        self.covered.extend(objects.into_iter().flatten());
+    }
+
+    /// The name and the size of an object, unless the replay may end before its end.
+    fn if_replayed(&self, (first, last, at, bytes): CoveredObject) -> Option<(ObjectName, u64)> {
+        (last <= self.last && at <= self.until).then_some((ObjectName { first, last, at }, bytes))
+    }
+
     /// Takes note of an object that changes a key, unless a newer one does.
     fn add_if_newest(&mut self, key: Key, object: ObjectName) {
         if let Some(known) = self.newest.get_mut(&key) {
             *known = std::cmp::max_by_key(*known, object, |name| name.last);
-        } else if self.memory < MAX_NEWEST_BYTES {
-            self.memory += memory_of(&key);
+        } else if self.newest_memory < MAX_NEWEST_BYTES {
+            self.newest_memory += memory_of(&key);
             self.newest.insert(key, object);
         } else {
-            self.others.insert(object);
+            self.needed.insert(object);
         }
     }
 
-    /// The entries of the needed objects: the last one of each stretch, by its first one.
-    fn into_stretches(mut self) -> BTreeMap<u64, u64> {
-        self.others.extend(self.newest.into_values());
-        let mut stretches = BTreeMap::new();
-        for ObjectName { first, last, .. } in self.others {
-            match stretches.last_entry() {
-                Some(mut open) if first <= *open.get() => *open.get_mut() = last.max(*open.get()),
-                _ => drop(stretches.insert(first, last)),
-            }
-        }
-        stretches
+    /// The covered objects that share no entry with a needed one.
+    fn finish(mut self) -> Skippable {
+        self.needed.extend(self.newest.into_values());
+        let stretches = stretches_of(self.needed);
+        let is_apart =
+            |name: &ObjectName| stretches.range(..=name.last).next_back().is_none_or(|(_, last)| *last < name.first);
+        self.covered.retain(|(name, _)| is_apart(name));
+        Skippable(self.covered)
     }
+}
+
+/// Joins objects that overlap. Returns the last entry of each stretch, by its first one.
+fn stretches_of(objects: BTreeSet<ObjectName>) -> BTreeMap<u64, u64> {
+    let mut stretches = BTreeMap::new();
+    for ObjectName { first, last, .. } in objects {
+        match stretches.last_entry() {
+            Some(mut open) if first <= *open.get() => *open.get_mut() = last.max(*open.get()),
+            _ => drop(stretches.insert(first, last)),
+        }
+    }
+    stretches
 }
 
 impl Directory {
@@ -153,32 +188,23 @@ impl Directory {
         in_order: &[u8],
         (after, last, until): (u64, u64, u64),
     ) -> io::Result<Skippable> {
-        let (mut covered, mut needed) = (BTreeSet::new(), Needed::default());
         let is_replayed = |subject| match subject {
             Subject::Log { first, last: own_last, at } => own_last > after && first <= last && at <= until,
             Subject::Base { .. } => false,
         };
-        let is_whole = |name: &ObjectName| name.last <= last && name.at <= until;
-        self.search_key_lists(is_replayed, keys, |Found { files, lines }: Found<CoveredObject, Vec<usize>>| {
-            if lines.iter().flat_map(|(_, positions)| positions).any(|position| *position >= files.len()) {
-                return Ok(());
-            }
-            let objects: Vec<_> =
-                files.into_iter().map(|(first, last, at, bytes)| (ObjectName { first, last, at }, bytes)).collect();
-            for (key, positions) in lines {
-                let changes = positions.into_iter().map(|position| objects[position].0).filter(is_whole);
-                if key.0.starts_with(in_order) {
-                    needed.others.extend(changes);
-                } else if let Some(newest) = changes.max_by_key(|name| name.last) {
-                    needed.add_if_newest(key, newest);
-                }
-            }
-            covered.extend(objects.into_iter().filter(|(name, _)| is_whole(name)));
+        let mut search = Search {
+            in_order,
+            last,
+            until,
+            covered: BTreeSet::new(),
+            newest: BTreeMap::new(),
+            newest_memory: 0,
+            needed: BTreeSet::new(),
+        };
+        self.search_key_lists(is_replayed, keys, |found| {
+            search.add_list(found);
             Ok(())
         })?;
-
-        let needed = needed.into_stretches();
-        covered.retain(|(name, _)| needed.range(..=name.last).next_back().is_none_or(|(_, last)| *last < name.first));
-        Ok(Skippable(covered))
+        Ok(search.finish())
     }
 }
