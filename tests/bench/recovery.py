@@ -3,6 +3,7 @@
 recovery.py PROGRAMS DIRECTORY EMULATOR SESSIONS
 """
 
+import base64
 import os
 import random
 import shutil
@@ -11,8 +12,9 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from stores import CLIENT, DIRECTORY, SERVER, leads, memory_limit, request, running, server_flags, status, wait_for
@@ -23,6 +25,8 @@ MEMBERS = range(3)
 VALUE, PIPELINE = "v" * 800, 1000
 # A member needs this much memory, however small its store is.
 MIN_MEMORY_BYTES = 100_000_000
+# Sessions are written with this much memory, so that overwriting them does not wait for the volumes.
+LOADING_MEMORY_BYTES = 4 << 30
 
 
 @contextmanager
@@ -35,12 +39,17 @@ def volume() -> Iterator[Path]:
             yield Path(here, "files").resolve()
 
 
-def save(member: int, numbers: list[int]) -> bool:
+def random_value() -> str:
+    """Unlike VALUE, it keeps most of its size in the compressed log of an archive."""
+    return base64.b64encode(random.randbytes(len(VALUE) * 3 // 4)).decode()
+
+
+def save(member: int, numbers: list[int], value: Callable[[], str] = lambda: VALUE) -> bool:
     """Writes sessions, and returns whether all were acknowledged."""
     with socket.create_connection(("127.0.0.1", 4301 + member), 60) as client, client.makefile("rb") as replies:
         for first in range(0, len(numbers), PIPELINE):
             batch = numbers[first : first + PIPELINE]
-            client.sendall(b"".join(request("SET", f"session:{it:016}", VALUE, "EX", "86400") for it in batch))
+            client.sendall(b"".join(request("SET", f"session:{it:016}", value(), "EX", "86400") for it in batch))
             if any(replies.readline() != b"+OK\r\n" for _ in batch):
                 return False
     return True
@@ -48,7 +57,8 @@ def save(member: int, numbers: list[int]) -> bool:
 
 def evict(directory: Path) -> None:
     for path in filter(Path.is_file, directory.rglob("*")):
-        with path.open("rb") as file:
+        # An archiver renames its files meanwhile.
+        with suppress(FileNotFoundError), path.open("rb") as file:
             os.fsync(file)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
@@ -59,8 +69,7 @@ class Group:
     def __init__(self, stack: ExitStack) -> None:
         self.data = [stack.enter_context(volume()) / "data" for _ in MEMBERS]
         self.processes = [stack.enter_context(ExitStack()) for _ in MEMBERS]
-        # The sessions are loaded with more memory, so that overwriting them does not wait for the volumes.
-        self.memory_bytes = 4 << 30
+        self.memory_bytes = LOADING_MEMORY_BYTES
 
     def start(self, member: int) -> None:
         flags = server_flags(member, len(MEMBERS))
@@ -108,30 +117,64 @@ def measure_members(group: Group, figures: Figures) -> None:
         group.leader()
 
 
-def measure_archive(group: Group, archive: Path, limited: list[str], figures: Figures) -> None:
-    def run(*command: str | Path) -> None:
-        subprocess.run([*limited, *command], check=True, stdout=sys.stderr)
+def read_all(directory: Path) -> None:
+    """Reads the segments below a directory. A compaction may delete some meanwhile."""
+    for path in directory.rglob("*.log"):
+        with suppress(FileNotFoundError):
+            path.read_bytes()
 
+
+def archived_until(member: int) -> int:
+    return (status(member).get("replication", {}).get("archive", {}).get("rangeMs") or [0, 0])[1]
+
+
+def mark_time(member: int) -> int:
+    """Returns a time after all writes so far, in milliseconds, once the archive can restore it."""
+    now_ms = time.time_ns() // 1_000_000
+    wait_for("the archive", lambda: save(member, [0]) and archived_until(member) > now_ms)
+    return now_ms
+
+
+def write_long_log(group: Group, sessions: int) -> None:
+    """Overwrites a quarter of the sessions."""
+    group.memory_bytes = LOADING_MEMORY_BYTES
+    group.restart_all()
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(read_all, group.data))
+    if not save(group.leader(), random.sample(range(sessions), sessions // 4), random_value):
+        sys.exit("a session was refused")
+
+
+def measure_archive(group: Group, sessions: int, archive: Path, limited: list[str], figures: Figures) -> None:
     leader = group.leader()
-    client = [str(CLIENT), f"--addr=127.0.0.1:{4301 + leader}"]
-    with running(*client, "archive", archive):
+    with running(CLIENT, f"--addr=127.0.0.1:{4301 + leader}", "archive", archive):
         with figures.timed("a backup, as the base of an archive"):
-            wait_for("the base", lambda: status(leader)["replication"].get("archive", {}).get("rangeMs"))
-        base = next(archive.rglob("BACKUP")).parent
+            wait_for("the base", lambda: archived_until(leader))
+        idle_ms = mark_time(leader)
+        write_long_log(group, sessions)
+        leader = group.leader()
+        busy_ms = mark_time(leader)
+        figures["the long log, MB"] = sum(path.stat().st_size for path in archive.glob("*/*/log/*/*.gz")) / 1e6
+        figures["the key lists, MB"] = sum(path.stat().st_size for path in archive.glob("*/*/keys/*.gz")) / 1e6
+
         # The restores get the volume of a follower.
         group.kill((leader + 1) % 3)
-        target, source = group.data[(leader + 1) % 3], [f"--from={archive}", "--until=latest"]
+        target = group.data[(leader + 1) % 3]
         shutil.rmtree(target)
-        evict(base)
+        evict(archive)
         with figures.timed("reading the base once"):
-            subprocess.run(["cat", *base.iterdir()], check=True, stdout=subprocess.DEVNULL)
-        evict(base)
-        with figures.timed("a restore"):
-            run(SERVER, "restore", *source, f"--data-dir={target}")
-        shutil.rmtree(target)
-        evict(base)
-        with figures.timed("the restore of one key"):
-            run(*client, "restore", *source, f"--key=session:{1:016}", "--as=old:", "--yes", f"--scratch-dir={target.parent}")
+            read_all(archive)
+        for suffix, time_ms in (("", idle_ms), (", with the long log", busy_ms)):
+            source = [f"--from={archive}", f"--until={time_ms}"]
+            one_key = [f"--key=session:{1:016}", f"--as={time_ms}:", "--yes", f"--scratch-dir={target.parent}"]
+            for title, command in (
+                ("the restore of one key", [CLIENT, f"--addr=127.0.0.1:{4301 + leader}", "restore", *source, *one_key]),
+                ("a restore", [SERVER, "restore", *source, f"--data-dir={target}"]),
+            ):
+                evict(archive)
+                with figures.timed(title + suffix):
+                    subprocess.run([*limited, *command], check=True, stdout=sys.stderr)
+            shutil.rmtree(target)
     figures["a restore, divided by one read"] = figures["a restore, s"] / figures["reading the base once, s"]
 
 
@@ -147,7 +190,7 @@ def measure(sessions: int) -> Figures:
         group.restart_all()
         measure_members(group, figures)
         with volume() as target, memory_limit("restore", group.memory_bytes) as limited:
-            measure_archive(group, target / "archive", limited, figures)
+            measure_archive(group, sessions, target / "archive", limited, figures)
         return figures
 
 
