@@ -38,6 +38,9 @@ pub struct Scan {
     pub max_bytes: usize,
     /// Whether to return the values as well. A scan with values leaves out collections, such as hashes and lists.
     pub values: bool,
+    /// Whether only the keys that can be job queues are wanted: lists and sorted sets. The engine may then leave out
+    /// other keys, if that saves reads.
+    pub only_queues: bool,
 }
 
 impl Default for Scan {
@@ -48,6 +51,7 @@ impl Default for Scan {
             max_keys: DEFAULT_PAGE_KEYS,
             max_bytes: DEFAULT_PAGE_BYTES,
             values: true,
+            only_queues: false,
         }
     }
 }

@@ -36,7 +36,7 @@
 //! or damaged, recovery truncates the file before that delta and replays more of the log. If the first part is damaged
 //! or belongs to another log, recovery deletes the file and reads the whole log.
 //!
-//! Version 4, which has no expiry times, and version 3, which has no deltas either, are also readable.
+//! Version 4, which says nothing about the keys of a segment, and version 3, which has no deltas either, are also readable.
 
 mod block;
 pub(super) mod checkpointer;
@@ -69,8 +69,8 @@ pub(crate) const NEW_CHECKPOINT_NAME: &str = "CHECKPOINT.new";
 pub(super) const MIN_LOG_BYTES: u64 = 1024 * 1024;
 /// The version that this program writes.
 const VERSION: u32 = 5;
-/// The first version with the `first_expiry` of each segment.
-const EXPIRY_TIMES_VERSION: u32 = 5;
+/// The first version that says which segments have expiring keys and queues.
+const CONTENTS_VERSION: u32 = 5;
 /// The oldest version that this program can read.
 const OLDEST_VERSION: u32 = 3;
 
@@ -155,9 +155,10 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
         if std::mem::replace(is_alive, true) {
             return Err(Unusable::Damaged("two segments have the same slot"));
         }
-        // Without expiry times, each segment is searched once. A clock that stands at 0, as in a restore, starts no search.
-        let first_expiry = if version < EXPIRY_TIMES_VERSION { Some(1) } else { covered.first_expiry };
-        if start.known.segments.insert(id, Covered { first_expiry, ..covered }).is_some() {
+        // An older checkpoint makes each search read each segment. A clock that stands at 0, as in a restore, starts no
+        // search for expired keys.
+        let unknown = Covered { first_expiry: Some(1), has_queues: true, ..covered };
+        if start.known.segments.insert(id, if version < CONTENTS_VERSION { unknown } else { covered }).is_some() {
             return Err(Unusable::Damaged("a segment has two slots"));
         }
     }

@@ -295,6 +295,9 @@ impl Writer {
         if let Some(at) = write.first_expiry() {
             placed.segment.first_expiry.fetch_min(at, Ordering::Release);
         }
+        if write.is_queue() {
+            placed.segment.has_queues.store(true, Ordering::Release);
+        }
 
         if let Some(old) = old {
             let view = self.reader.log.segments.view();

@@ -77,11 +77,11 @@ pub(super) fn recover(
         // Read the manifest again, because the failed attempt has changed it.
         manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     };
-    if log.segments.may_have_expiry() {
-        for segment in log.segments.all() {
-            if let Some(at) = start.known.segments.get(&segment.id).and_then(|covered| covered.first_expiry) {
-                segment.first_expiry.fetch_min(at, Ordering::Relaxed);
-            }
+    for segment in log.segments.all() {
+        let Some(covered) = start.known.segments.get(&segment.id) else { continue };
+        segment.has_queues.fetch_or(covered.has_queues, Ordering::Relaxed);
+        if let Some(at) = covered.first_expiry.filter(|_| log.segments.may_have_expiry()) {
+            segment.first_expiry.fetch_min(at, Ordering::Relaxed);
         }
     }
     let recovery = Stats { torn_bytes, replayed_bytes, ..Stats::default() };

@@ -25,6 +25,7 @@ use crate::interface::text::max_escape_bytes;
 use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
 use crate::pages::head::field_times::{self, FieldTimes};
+use crate::pages::head::paged_length;
 use parser::{AFTER_BATCH, EXPIRY, TYPE};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text, is_single_set};
 
@@ -71,6 +72,13 @@ impl<'a> Write<'a> {
     #[inline]
     pub(crate) fn field_times(&self) -> Option<FieldTimes> {
         FieldTimes::of(self.kind, self.value?)
+    }
+
+    /// Whether it stores a list or a sorted set.
+    #[inline]
+    pub(crate) fn is_queue(&self) -> bool {
+        matches!(self.kind, Kind::List | Kind::SortedSet)
+            && self.value.is_some_and(|value| paged_length(self.kind, value).is_none())
     }
 
     /// See [`field_times::first_expiry`].

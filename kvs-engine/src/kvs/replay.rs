@@ -91,6 +91,9 @@ impl<'a> Replay<'a> {
         if let Some(at) = all_parts().filter_map(|(_, part, _)| part.element.first_expiry()).min() {
             segment.first_expiry.fetch_min(at, Ordering::Relaxed);
         }
+        if all_parts().any(|(_, part, _)| part.element.is_queue()) {
+            segment.has_queues.store(true, Ordering::Relaxed);
+        }
         // Prefetch the slots of all records, so that the memory latency is paid only once.
         self.index.prefetch(read.iter().flat_map(|(.., hashes)| hashes).copied());
         for (offset, sequence, parts, is_batch, mut hashes) in read {

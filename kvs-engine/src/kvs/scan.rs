@@ -25,6 +25,7 @@ use crate::interface::kind::Kind;
 use crate::interface::limits::MAX_PAGE_KEYS;
 use crate::interface::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
 use crate::log::segments::table::View;
+use crate::system::sync::atomic::Ordering;
 
 /// How many entries of a shard are copied at once under the shard's lock. The copy takes a few microseconds.
 const SLICE_ENTRIES: usize = 256;
@@ -105,7 +106,9 @@ pub(super) fn read_page(
             if cold_records >= MAX_COLD_RECORDS {
                 break 'page Some(hash);
             }
-            for (_, place) in group.iter().filter(|(_, place)| !is_surely_hidden(flushes, hash, *place, &view)) {
+            let may_be_wanted =
+                |place| may_have_type(scan, place, &view) && !is_surely_hidden(flushes, hash, place, &view);
+            for (_, place) in group.iter().filter(|(_, place)| may_be_wanted(*place)) {
                 if cold_records > 0 || records % COLD_SAMPLE == 0 {
                     cold_records += usize::from(request_if_cold(view.segment(place.slot()), *place));
                 }
@@ -162,6 +165,11 @@ pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
             read.map(|found| found.filter(|it| it.is_visible(flushes)).map(|it| it.entry.key)).transpose()
         })
     }))
+}
+
+/// Whether an entry may have a type that the scan wants, as far as that is known without reading its record.
+fn may_have_type(scan: &Scan, place: Location, view: &View) -> bool {
+    !scan.only_queues || view.segment(place.slot()).has_queues.load(Ordering::Acquire)
 }
 
 /// Whether a flush hides an entry, as far as that is known without reading its record: its whole database was flushed

@@ -20,13 +20,17 @@ pub(crate) struct WireScan {
 }
 
 impl WireScan {
-    pub(crate) fn new(database: u8, applied: u64, Scan { prefix, after, max_keys, max_bytes, values }: Scan) -> Self {
+    pub(crate) fn new(
+        database: u8,
+        applied: u64,
+        Scan { prefix, after, max_keys, max_bytes, values, only_queues: _ }: Scan,
+    ) -> Self {
         Self { database, applied, prefix: Bytes(prefix), after: bytes_of(after), max_keys, max_bytes, values }
     }
 
     pub(crate) fn into_scan(self) -> Scan {
         let Self { prefix: Bytes(prefix), after, max_keys, max_bytes, values, .. } = self;
-        Scan { prefix, after: cursor_of(after), max_keys, max_bytes, values }
+        Scan { prefix, after: cursor_of(after), max_keys, max_bytes, values, only_queues: false }
     }
 }
 

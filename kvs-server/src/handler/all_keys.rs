@@ -62,7 +62,7 @@ impl AllKeys {
     ) -> Result<Page> {
         let after = for_client(cursor.map(|text| self.read_cursor(text, rights)).transpose())?;
         let max_keys = limit.map_or(DEFAULT_PAGE_KEYS, |limit| limit as usize);
-        let scan = Scan { prefix, after, max_keys, max_bytes: MAX_PAGE_BYTES, values };
+        let scan = Scan { prefix, after, max_keys, max_bytes: MAX_PAGE_BYTES, values, only_queues: false };
         let (page, kinds) = self.scan(database, &scan, rights)?;
         let listed = page.entries.into_iter().zip(kinds).filter(|(_, kind)| !values || *kind == Kind::String);
         let entry = |kvs_engine::Entry { key, value, expires_at }| Entry { key, value, expires_at_ms: expires_at };
@@ -94,7 +94,14 @@ impl AllKeys {
         rights: &Rights,
     ) -> Result<KeyPage> {
         let after = (cursor != 0).then(|| self.cursors.cursor_of(cursor));
-        let scan = Scan { prefix: prefix.to_vec(), after, max_keys, max_bytes: NUMBERED_PAGE_BYTES, values: false };
+        let scan = Scan {
+            prefix: prefix.to_vec(),
+            after,
+            max_keys,
+            max_bytes: NUMBERED_PAGE_BYTES,
+            values: false,
+            only_queues: false,
+        };
         let (page, kinds) = self.scan(database, &scan, rights)?;
         let next = page.next.map_or(0, |next| self.cursors.number_of(next));
         Ok((page.entries.into_iter().map(|entry| entry.key).zip(kinds).collect(), next))

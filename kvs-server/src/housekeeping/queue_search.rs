@@ -1,5 +1,5 @@
 //! Finds the queues that already have jobs when the server starts, or when a copy replaces its data. No change reports
-//! them, and the index has no names, so the search reads the keys.
+//! them, and the index has no names, so the search reads the keys of the segments that have a list or a sorted set.
 //!
 //! Invariant: a search works for a quarter of its time, and for at most [`MAX_WORK_TIME`]. It therefore does not read
 //! all of a store that is much larger than the memory. A queue that it misses is found at its next change.
@@ -35,7 +35,7 @@ async fn search(shared: &Shared, store: &Weak<dyn Backend>) -> Option<()> {
     let (mut after, mut work_time) = (None, Duration::ZERO);
     while work_time < MAX_WORK_TIME {
         let (store, began) = (store.upgrade()?, Instant::now());
-        let scan = Scan { after, values: false, max_keys: MAX_PAGE_KEYS, ..Scan::default() };
+        let scan = Scan { after, values: false, only_queues: true, max_keys: MAX_PAGE_KEYS, ..Scan::default() };
         let read = tokio::task::spawn_blocking(move || store.scan_kinds(None, &scan)).await.ok()?;
         let (page, kinds) = match read {
             // The scrub reports damage, and a further search would meet it again.

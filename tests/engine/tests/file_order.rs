@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvs_engine::backup::{Extract, Incoming, Restorer, Summaries};
+use kvs_engine::backup::{Extract, Incoming, Restorer, Summaries, restore_storage};
 use kvs_engine::storage::Storage as _;
 use kvs_engine::verify::verify_storage;
-use kvs_engine::{Backend as _, Clock, Error, Held, KvStore, KvsEngine as _, Options, TimedChanges, dump};
+use kvs_engine::{Backend as _, Clock, Error, Held, Kind, KvStore, KvsEngine as _, Options, Scan, TimedChanges, dump};
 use kvs_testing::EngineCalls as _;
 
+use crate::contract::collections::fill;
 use crate::support::counting::Counting;
 
 const KEYS: u64 = 3_000;
@@ -112,6 +113,38 @@ fn a_start_searches_only_the_segments_in_which_something_expires() {
     store.close().unwrap();
     let counts = disk.take();
     assert!(counts.read_bytes < (2 << 20).min(bytes / 3), "{} of {bytes} bytes", counts.read_bytes);
+}
+
+#[test]
+fn a_search_for_queues_reads_only_the_segments_that_have_any() {
+    let assert_finds_both = |store: &KvStore, disk: &Counting, step: &str| {
+        disk.take();
+        let mut scan = Scan { values: false, only_queues: true, ..Scan::default() };
+        let mut queues = 0;
+        loop {
+            let (page, kinds) = store.scan_kinds(None, &scan).unwrap();
+            queues += kinds.iter().filter(|kind| **kind != Kind::String).count();
+            scan.after = page.next;
+            if scan.after.is_none() {
+                break;
+            }
+        }
+        let reads = disk.take().reads;
+        assert!(queues == 2 && reads < KEYS / 2, "{step}: {queues} queues in {reads} reads");
+    };
+    let (store, disk) = overwritten();
+    fill(&store, b"jobs", Kind::List, 3);
+    fill(&store, b"schedule", Kind::SortedSet, 3);
+    assert_finds_both(&store, &disk, "written");
+    store.compact().unwrap();
+    assert_finds_both(&store, &disk, "compacted");
+
+    let (backup, copy) = (Counting::new(), Counting::new());
+    store.backup_storage(&*backup, &[]).unwrap();
+    store.close().unwrap();
+    assert_finds_both(&KvStore::open_storage(disk.clone(), options()).unwrap(), &disk, "reopened");
+    restore_storage(&*backup, &*copy).unwrap();
+    assert_finds_both(&KvStore::open_storage(copy.clone(), options()).unwrap(), &copy, "restored");
 }
 
 #[test]

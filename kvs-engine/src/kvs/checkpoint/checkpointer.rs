@@ -218,9 +218,10 @@ impl Checkpointer {
                 self.throttle(limiter, bytes, written_bytes, counted)?;
             }
         }
-        // A writer lowers the first expiry under the lock of its shard, so only now it covers each record up to `sequence`.
+        // A writer updates these fields under the lock of its shard, so only now they cover each record up to `sequence`.
         for (covered, segment) in segments.iter_mut().zip(&listed) {
-            covered.first_expiry = Covered::of(segment).first_expiry;
+            let Covered { first_expiry, has_queues, .. } = Covered::of(segment);
+            *covered = Covered { first_expiry, has_queues, ..*covered };
         }
         self.log.commit.wait_until_synced()?;
         let bytes = writer.finish(segments).map_err(failed)?;

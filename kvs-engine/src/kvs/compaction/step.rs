@@ -194,6 +194,9 @@ impl Step<'_> {
                 if let Some(at) = element.first_expiry() {
                     output.segment.first_expiry.fetch_min(at, Ordering::Relaxed);
                 }
+                if element.is_queue() {
+                    output.segment.has_queues.store(true, Ordering::Relaxed);
+                }
                 kept.push(element.shortest());
                 entries.push(entry);
             }

@@ -217,6 +217,11 @@ impl<'a> Element<'a> {
         if self.is_paged() { Kind::String } else { self.kind }
     }
 
+    /// Whether it stores a list or a sorted set.
+    pub(crate) fn is_queue(&self) -> bool {
+        matches!(self.client_kind(), Kind::List | Kind::SortedSet)
+    }
+
     /// See [`field_times::first_expiry`].
     pub(crate) fn first_expiry(&self) -> Option<u64> {
         field_times::first_expiry(self.expires_at, self.field_times())

@@ -38,6 +38,9 @@ pub(crate) struct Covered {
     /// When the segment must be searched for expired keys; `None` if none of its keys expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_expiry: Option<u64>,
+    /// Whether it may have the head of a list or of a sorted set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_queues: bool,
 }
 
 impl Covered {
@@ -49,6 +52,7 @@ impl Covered {
             sealed_bytes: segment.sealed.get().map(|sealed| sealed.bytes),
             kept_bytes: segment.kept_bytes(),
             first_expiry: Some(segment.first_expiry.load(Ordering::Acquire)).filter(|at| *at < u64::MAX),
+            has_queues: segment.has_queues.load(Ordering::Acquire),
         }
     }
 }

@@ -49,6 +49,8 @@ pub(crate) struct Segment {
     /// A lower bound for the expiry times of the segment's keys, in milliseconds since 1970; `u64::MAX` if no key
     /// expires.
     pub(crate) first_expiry: AtomicU64,
+    /// Whether the segment may have the head of a list or of a sorted set; the store sets it.
+    pub(crate) has_queues: AtomicBool,
     /// When the segment was last found damaged or unreadable. Such a segment is left unchanged, so that it can
     /// be verified and repaired. The lock is never held across I/O or with another lock.
     pub(crate) damaged_at: Mutex<Option<Instant>>,
@@ -192,6 +194,7 @@ impl Segment {
         let reopened = Self::new(self.id, file, self.header_bytes, capacity);
         reopened.mark_visible(bytes);
         reopened.first_expiry.store(self.first_expiry.load(Ordering::Relaxed), Ordering::Relaxed);
+        reopened.has_queues.store(self.has_queues.load(Ordering::Relaxed), Ordering::Relaxed);
         Ok(reopened)
     }
 
@@ -207,6 +210,7 @@ impl Segment {
             live_bytes: AtomicU64::new(0),
             kept_bytes: AtomicU64::new(0),
             first_expiry: AtomicU64::new(u64::MAX),
+            has_queues: AtomicBool::new(false),
             damaged_at: Mutex::new(None),
             was_walked: AtomicBool::new(false),
             own: AtomicBool::new(false),

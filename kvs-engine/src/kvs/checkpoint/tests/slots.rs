@@ -137,7 +137,7 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // Use the correct length, because a wrong length would make the checkpoint unusable by itself.
     let sealed_bytes = storage_with_slot(0).open(&name_of(2)).unwrap().length().ok();
-    let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes, first_expiry: None };
+    let known = |id, kept_bytes| Covered { slot: 1, id, sealed_bytes, kept_bytes, ..Covered::default() };
     for known in [known(u64::MAX, 0), known(MAX_NUMBER + 1, 0), known(2, u64::MAX), known(2, MAX_FILE_BYTES + 1)] {
         let storage = storage_with_slot(0);
         put_empty(&storage, 1, LOG, HashKey([7; 16]), vec![known]);
