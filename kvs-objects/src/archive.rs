@@ -45,7 +45,7 @@ mod write;
 pub use catalogue::Catalogue;
 pub use history::{FOUNDING_INDEX, History};
 pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
-pub use log::{LogWriter, checksum_of_entry, read_available, read_log};
+pub use log::{LogWriter, Skippable, checksum_of_entry, read_available, read_log};
 pub use point::{Flushed, Part, Point};
 pub use records::{Begin, End, Outcome, Start};
 pub use time::Until;

@@ -18,5 +18,5 @@ mod tests;
 
 pub use base::{BaseLister, ListedLine};
 pub use list::KeyList;
-pub use log::{LogLister, ObjectKeys, Skippable};
+pub use log::{LogLister, ObjectKeys};
 pub use ranges::KeyRanges;

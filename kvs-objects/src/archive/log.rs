@@ -2,13 +2,13 @@
 //!
 //! Invariant: no entry of an object is passed on before its checksum, its header and its number of entries are checked.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read as _, Write as _};
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
-use super::keys::Skippable;
 use super::layout::{Directory, ObjectName, READ_AHEAD_BYTES, TimelineId, at_once, batches};
 use super::time::Zone;
 use crate::error::is_outage;
@@ -42,6 +42,16 @@ impl LogWriter {
     /// The content of the object.
     pub(super) fn finish(self) -> Vec<u8> {
         self.0.finish().expect("writing into memory does not fail")
+    }
+}
+
+/// The objects of the log that a restore of some keys does not need, each with its size. By default there are none.
+#[derive(Debug, Default)]
+pub struct Skippable(pub(super) BTreeSet<(ObjectName, u64)>);
+
+impl Skippable {
+    pub(super) fn contains(&self, object: &(ObjectName, u64)) -> bool {
+        self.0.contains(object)
     }
 }
 

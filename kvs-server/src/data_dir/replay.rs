@@ -7,7 +7,7 @@ use std::path::Path;
 use kvs_engine::backup::{Restored, Summaries};
 use kvs_objects::Location;
 #[cfg(feature = "replication")]
-use kvs_objects::archive::keys::Skippable;
+use kvs_objects::archive::Skippable;
 use kvs_objects::archive::{Directory, Part};
 use kvs_protocol::archive::Base;
 use kvs_protocol::backup_record::Checksums;

@@ -15,6 +15,7 @@ use super::list::{Found, KeyList, LIST_MEMORY_BYTES};
 use super::names::Subject;
 use super::ranges::KeyRanges;
 use crate::archive::layout::{Directory, ObjectName, TimelineId};
+use crate::archive::log::Skippable;
 
 /// A list ends when its objects have this size. A restore reads up to this much of the log that no list covers yet.
 const MAX_COVERED_BYTES: u64 = 32 << 20;
@@ -95,16 +96,6 @@ impl LogLister {
         let &(first, _, at, _) = self.objects.iter().min()?;
         let last = self.objects.iter().map(|(_, last, ..)| *last).max()?;
         Some(KeyList::new(self.timeline, Subject::Log { first, last, at }, self.objects, self.keys))
-    }
-}
-
-/// The objects of the log that a restore of some keys does not need. By default there are none.
-#[derive(Debug, Default)]
-pub struct Skippable(BTreeSet<(ObjectName, u64)>);
-
-impl Skippable {
-    pub(in crate::archive) fn contains(&self, object: &(ObjectName, u64)) -> bool {
-        self.0.contains(object)
     }
 }
 
