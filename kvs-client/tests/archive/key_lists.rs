@@ -180,18 +180,26 @@ fn a_selection_during_a_flush_has_no_flushed_key() {
 
     client.run("FLUSHDB");
     client.ask(&["EVAL", fill, "0"]);
-    let began = kvs_objects::archive::time::now();
+    let before = moment();
     client.run("FLUSHDB");
-    let took = kvs_objects::archive::time::now() + 1 - began;
     scene.wait_until_listed(1);
-    let keys_at = |step: u64| {
-        let source = format!("TARGET --until {}", began + took * step / 3);
-        scene.selected(&source, 1, &selection_of(0, b"old:1", true), true).len()
-    };
-    let mut counts = Vec::from_iter((0..=3).map(keys_at));
-    counts.dedup();
-    // The clock may not have moved between the script and the flush.
-    assert!(counts == [612, 0] || counts == [0], "{counts:?}");
+
+    // The removals of the keys follow the record of the flush, in later entries.
+    let log = String::from_iter(scene.objects().iter().map(|object| text_of(&fs::read(object).unwrap())));
+    let record = log.lines().rfind(|line| line.contains(r#"{"put":{"key":"\u0000kvs/page/own/flush/"#)).unwrap();
+    let began = serde_json::from_str::<Value>(record).unwrap()["write"]["at"].to_string();
+    let keys_at = |time| scene.selected(&format!("TARGET --until {time}"), 1, &selection_of(0, b"old:1", true), true);
+    assert_eq!([before, began].map(|time| keys_at(time).len()), [612, 0]);
+}
+
+#[test]
+fn a_selection_of_a_backup_with_a_running_flush_has_no_flushed_key() {
+    let scene = Scene::new(None);
+    scene.copy(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/engine/fixtures/format-12"), "data");
+    scene.succeed("kvs-server backup --data-dir data --to backup");
+    let selected = scene.selected("backup", 1, &selection_of(0, b"flushed", true), true);
+    assert_eq!(selected, [r#"{"key":"flushed and set again","value":"after the flush"}"#]);
+    assert!(scene.compare("backup", 1, &[selection_of(0, b"", true)]) > 0);
 }
 
 /// An archive whose base has two keys, and whose log changes the second one twice. Returns the objects of these changes.

@@ -169,7 +169,7 @@ fn skipped(objects: &[(u64, u64, &str)], last: u64) -> Vec<u64> {
     let here = tempfile::tempdir().unwrap();
     let directory = Directory::new(&Location::Local(here.path().to_owned()), TIMELINE);
     let name_of = |&(first, last, _): &(u64, u64, &str)| ObjectName { first, last, at: last };
-    for part in objects.chunks(2) {
+    for part in objects.chunks(3) {
         let mut lister = LogLister::new(TIMELINE);
         for object @ (.., key) in part {
             let mut keys = ObjectKeys::default();
