@@ -36,8 +36,9 @@ impl Report {
             );
         }
         match Vec::from_iter(other_databases.iter().map(u8::to_string)).join(" or ") {
-            numbers if numbers.is_empty() => format!("no other database had it at that time; {search}"),
+            // The other databases were not searched then.
             _ if has_others => search.to_owned(),
+            numbers if numbers.is_empty() => format!("no other database had it at that time; {search}"),
             numbers => format!("another database has selected keys; try --db {numbers}"),
         }
     }
@@ -59,5 +60,6 @@ mod tests {
         let report = Report { absent };
         assert!(report.explain_lack(false).contains("--db 3"));
         assert!(!report.explain_lack(true).contains("--db"));
+        assert!(!Report { absent: Some(Absent::default()) }.explain_lack(true).contains("no other database"));
     }
 }
